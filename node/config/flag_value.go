@@ -22,8 +22,8 @@ func NormalizeFlagValue(f *pflag.Flag, value string) string {
 		}
 		return value
 	}
-	isList := f.Value.Type() == "stringSlice" || f.Value.Type() == "stringToString" && strings.Count(value, "=") > 1 // as pflag decides
-	if isList && !strings.Contains(value, `"`) {                                                                     // quotes protect an item
+	isList := f.Value.Type() == "stringSlice" || f.Value.Type() == "stringToString" && strings.Count(value, "=") > 1 // pflag uses the same test
+	if isList && !strings.Contains(value, `"`) {                                                                     // a comma inside quotes is part of an item
 		return spacedComma().ReplaceAllString(strings.TrimSpace(value), ",")
 	}
 	if !strings.HasPrefix(strings.TrimPrefix(f.Value.Type(), "u"), "int") {

@@ -118,7 +118,7 @@ func TestRepeatedListFlagsAddUp(t *testing.T) {
 	}
 }
 
-// `docker run --env-file` keeps quotes, and a file from Windows has CR.
+// Stray characters occur because `docker run --env-file` keeps quotes, and Windows files end their lines with a carriage return.
 func TestVariablesWithStrayCharactersAreRefused(t *testing.T) {
 	for _, x := range []struct{ name, value, want string }{
 		{"DATA_DIR", `"/var/lib/ws"`, "the quotes"},

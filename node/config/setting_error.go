@@ -47,7 +47,7 @@ func ReadFile(path string) ([]byte, error) {
 	return plaintext.Joined(data), WithoutPath(err)
 }
 
-// WithoutPath words the error of a file that cannot be read for a SettingError. It returns other errors unchanged.
+// WithoutPath rewrites an *os.PathError as a message for a SettingError, without the file's path. It returns other errors unchanged.
 func WithoutPath(err error) error {
 	if cause, ok := errors.AsType[*os.PathError](err); ok {
 		return fmt.Errorf("cannot be read: %w: name a file that this user may read", cause.Err)

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// UnknownZones describes the zones that are not among known, the values of --zone in a cluster, and suggests
-// what was meant. It returns "" if all are known.
+// UnknownZones returns a message that names the unknown zones and suggests corrections, or "" if all zones are known. The
+// second argument lists the --zone values of the cluster's nodes.
 func UnknownZones(zones, known []string) string {
 	var unknown []string
 	for _, zone := range zones {

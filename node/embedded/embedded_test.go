@@ -48,7 +48,7 @@ func streamWindow(t *testing.T, l *Listener) uint32 {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil { // the node waits for it, to recognize HTTP/1
+	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil { // the node sends nothing until it knows the client's HTTP version
 		t.Fatal(err)
 	}
 	frame := make([]byte, 1024)

@@ -27,7 +27,7 @@ type Caller struct {
 	ns         namespace.Ref
 	sessionEnd time.Time // zero without a console session
 
-	deadline     time.Time // see WaitUntil
+	deadline     time.Time // the call may wait for its limits until this time; set by WaitUntil
 	share        quota.Share
 	holdsRequest atomic.Bool // the call has a request's slot in the accounts of share
 	heldSince    time.Time   // when the call took that slot
@@ -161,7 +161,7 @@ func (c *Caller) otherNamespace() *denial {
 // client that does not read, so its connection is then closed, unless the connection is a proxy's.
 const stuckCallWait = 500 * time.Millisecond
 
-// watchLife returns a context that ends with the caller's key or console session, if the call has the trait Lasts.
+// watchLife returns a context that is canceled when the caller's key or console session ends. It applies only to long-lived calls (the trait Lasts).
 func (c *Caller) watchLife(ctx context.Context) context.Context {
 	if !c.rule.Is(Lasts) || c.life == nil {
 		return ctx

@@ -55,7 +55,7 @@ func (c *Caller) IdentifyToSignIn(ctx context.Context, authorization []string) e
 	return c.Identify(ctx, authorization)
 }
 
-// SignIn begins a console session, and returns its token. authorization is what IdentifyToSignIn has accepted.
+// SignIn begins a console session, and returns its token. IdentifyToSignIn must have accepted the same authorization values.
 //
 // A sign-in is audited as a read. If it were audited as a change, any key could push the real changes out of the audit.
 func (c *Caller) SignIn(authorization []string) (token string) {
@@ -82,7 +82,7 @@ func (c *Caller) IdentifySession(ctx context.Context, token string) error {
 		return c.deny(damagedSession())
 	}
 	key := string(plain[sessionEndBytes:])
-	if apikey.HashOf(key) != hash { // sealed by somebody who has only the hash
+	if apikey.HashOf(key) != hash { // the token was forged by somebody who knows the hash but not the key
 		return c.deny(damagedSession())
 	}
 	if c.sessionEnd = time.UnixMilli(int64(binary.BigEndian.Uint64(plain))); !time.Now().Before(c.sessionEnd) {
@@ -127,8 +127,8 @@ func damagedSession() *denial {
 func sessionCipher(hash apikey.Hash, cluster meta.ClusterID) cipher.AEAD {
 	derive := hmac.New(sha256.New, hash[:])
 	derive.Write(append([]byte("waystation console session 1 "), cluster[:]...))
-	block, _ := aes.NewCipher(derive.Sum(nil))     // fails only for a key of another size
-	aead, _ := cipher.NewGCMWithRandomNonce(block) // fails only for another cipher
+	block, _ := aes.NewCipher(derive.Sum(nil))     // cannot fail, because the key has a valid size
+	aead, _ := cipher.NewGCMWithRandomNonce(block) // cannot fail, because the cipher is AES
 	return aead
 }
 
@@ -152,9 +152,9 @@ func (c *Caller) Permissions() Permissions {
 	return c.key.allow
 }
 
-// May reports whether the caller's key would be admitted to another call, in the same namespace.
+// May reports whether the caller's key would be admitted to a call with the given rule, in the caller's namespace.
 func (c *Caller) May(rule *Rule) bool {
-	if rule.Needs == Publish && rule.Is(Reads) && !c.Has(Read) { // the method Call returns a result: see CheckRead
+	if rule.Needs == Publish && rule.Is(Reads) && !c.Has(Read) { // a publish that returns the packet's result also needs the read permission
 		return false
 	}
 	other := Caller{rule: rule, key: c.key, ns: c.ns}

@@ -104,7 +104,7 @@ func (c *Caller) checkConn(withCertificate bool) error {
 		return c.deny(unauthenticated(reasonTLS, `this port requires TLS: give the trigger a TriggerAuthentication with caCert, or enableTLS: "true" for the system's roots. `+kedaKeepsConnection))
 	case err != nil && c.rule.Is(FromKEDA):
 		cause := err.Error()
-		if remedy := strings.LastIndex(cause, ": "); remedy > 0 { // remove the remedy, because it is for the command line
+		if remedy := strings.LastIndex(cause, ": "); remedy > 0 { // cut off the advice after the last colon, because it applies only to the command line
 			cause = cause[:remedy]
 		}
 		return c.deny(unauthenticated(reasonCertificate, "%s: give the trigger a TriggerAuthentication with tlsClientCert and tlsClientKey from `cert client`. %s", cause, kedaKeepsConnection))

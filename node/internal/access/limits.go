@@ -29,7 +29,7 @@ func (c *Caller) Deadline() time.Time {
 	return c.deadline
 }
 
-// LimitsConnection reports whether the caller's connection counts for a limit. It is valid after Enter.
+// LimitsConnection reports whether the caller's connection counts against a connection limit. Call it only after Enter.
 func (c *Caller) LimitsConnection() bool {
 	return c != nil && c.conn != nil && !c.viaProxy() &&
 		slices.ContainsFunc(c.share[:], func(a *quota.Account) bool { return a != nil && a.Limits().Connections != 0 })

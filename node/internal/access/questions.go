@@ -57,7 +57,7 @@ func (c *Caller) AskForWebhookKeys(ctx context.Context) error {
 	}
 }
 
-// CatchUp waits until this node knows all that meta had stored when the call began. The error is a *refuse.Refusal.
+// CatchUp waits until this node has applied every change that meta had stored when the call began. The error is a *refuse.Refusal.
 func (c *Caller) CatchUp(ctx context.Context) error {
 	switch {
 	case c == nil:

@@ -24,7 +24,7 @@ type Rounds struct {
 type roundAnswer struct {
 	round  uint64
 	err    error
-	nextAt time.Time // the end of the pause
+	nextAt time.Time // the earliest start of the next round
 }
 
 // NewRounds returns Rounds that call the function ask. That function needs its own timeout: it gets no context, because it serves many callers.
@@ -45,8 +45,8 @@ func (r *Rounds) Wait(ctx context.Context) error {
 	}
 }
 
-// WaitIfIdle is Wait if no other caller waits. Otherwise it returns the latest answer at once, so that such
-// callers cannot pile up.
+// WaitIfIdle is like Wait if no other caller is waiting. Otherwise it returns the latest answer at once, so that its
+// callers never form a queue.
 func (r *Rounds) WaitIfIdle(ctx context.Context) error {
 	select {
 	case r.turn <- struct{}{}:

@@ -17,7 +17,7 @@ type Rule struct {
 // Traits are the properties of a call.
 type Traits uint16
 
-// The traits, which CallSpec.Trait in waystation.proto explains. A call with EndsItself watches Caller.Ended
+// The traits are documented at CallSpec.Trait in waystation.proto. A call with the trait EndsItself watches Caller.Ended
 // instead of its context.
 const (
 	OfCluster   Traits = 1 << waystationv1.CallSpec_OF_CLUSTER
@@ -42,14 +42,14 @@ func (r *Rule) manages() bool { return r.Needs == Admin || r.Needs == Read && r.
 // Rules has the rule for each call. A call without a rule is refused.
 type Rules map[string]*Rule
 
-// NewRules returns the rules that waystation.proto describes. A gRPC method of the API is listed under its own
-// name, which its HTTP routes share. The entries in lower case have no such method.
+// NewRules returns the access rules that waystation.proto describes, keyed by the gRPC method's name. An HTTP route uses
+// the rule of its gRPC method. Lower-case keys are for calls that have no gRPC method.
 func NewRules() Rules {
 	rules := Rules{}
 	for _, call := range apispec.Calls() {
 		rule := &Rule{Action: call.GetAction()}
 		for _, permission := range call.GetNeeds() {
-			rule.Needs |= 1 << (permission - waystationv1.CallSpec_PUBLISH) // both list the permissions in the same order
+			rule.Needs |= 1 << (permission - waystationv1.CallSpec_PUBLISH) // the enum and the permission bits have the same order
 		}
 		for _, trait := range call.GetTraits() {
 			rule.Traits |= 1 << trait

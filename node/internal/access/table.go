@@ -29,7 +29,7 @@ type table struct {
 	fileKey  *apikey.Hash // of --admin-key-file, when the table was built
 
 	byHash   map[apikey.Hash]secret
-	byTag    map[hashTag]apikey.Hash // for console sessions
+	byTag    map[hashTag]apikey.Hash // finds a key's hash from the tag in a console session's token
 	byID     map[KeyID]*Key
 	webhooks map[string][]*Key // by stored repository name
 	limits   map[quota.AccountID]quota.Limits

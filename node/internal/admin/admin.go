@@ -39,7 +39,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Config has the parts of a node that exist before its Admin. The functions must be safe for concurrent use.
+// Config holds the node's components that are created before the Admin. The functions must be safe for concurrent use.
 type Config struct {
 	Settings *config.Config
 	Limits   wire.Limits
@@ -62,11 +62,11 @@ type Config struct {
 
 	// CaughtUp reports whether Meta has all entries from before this node's start.
 	CaughtUp func() bool
-	// Unrecoverable reports that no node can serve a partition before this node restarts.
+	// Unrecoverable reports whether a partition will stay unavailable on all nodes until this node restarts.
 	Unrecoverable func(*actors.Partition) bool
-	// Problem describes what is wrong with this node although it serves, or returns "".
+	// Problem describes a problem that does not stop this node from serving, or returns "".
 	Problem func() string
-	// MachineFindings is passed on as overview.Config.MachineFindings.
+	// MachineFindings returns the findings about this node's machine, such as its disk and clock.
 	MachineFindings func() []*waystationv1.Finding
 	// MarkFolder records a feature level in the data folder, so that builds without that level refuse to open the folder.
 	MarkFolder func(level uint32) error
@@ -111,16 +111,16 @@ type Admin struct {
 	groupControl *groupcontrol.Control
 	lastBackup   *lastBackup
 
-	timedOutPoll    atomic.Pointer[timedOutPoll] // see PollWorkers
+	timedOutPoll    atomic.Pointer[timedOutPoll] // the latest call of PollWorkers that timed out
 	levelEverywhere atomic.Uint32                // meta and all partitions are known to have this feature level
 
-	// Only Reconcile uses these.
+	// Only Reconcile uses the fields below.
 	lastUnusedCheck time.Time
 	flagsCompared   bool
 }
 
-// New returns the Admin of a node. The node's delivery service and router need its groups and namespaces, so
-// they are created afterwards, and passed to Attach.
+// New returns the Admin of a node. The delivery service and the router depend on the Admin, so the caller creates them
+// afterwards and passes them to Attach.
 func New(c Config) (a *Admin, err error) {
 	a = &Admin{Config: c}
 	a.Namespaces, a.Access = newNamespaces(a), &Access{a}
@@ -172,7 +172,7 @@ type management struct {
 	*keyService
 	*audit.Recorder
 	*lastBackup
-	api.Unimplemented // the calls that package api serves itself
+	api.Unimplemented // placeholders for the calls that package api serves itself
 }
 
 // Management returns the arguments of api.Calls.SetManagement.

@@ -152,8 +152,8 @@ func (b *partitionBroadcaster) proposeInLed(ctx context.Context, q *peerv1.Sprea
 	return done, errors.Join(errs...)
 }
 
-// Spread implements peerv1.PeerServer. A group's new settings reach this node's sessions
-// before the answer, so that a pull which follows `group resume` finds the packets.
+// Spread implements peerv1.PeerServer. It passes a group's new settings to this node's sessions before it answers, so that
+// a pull directly after `group resume` gets packets.
 func (s *PeerService) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*peerv1.SpreadResponse, error) {
 	out, err := s.admin.broadcaster.applyLocal(ctx, q)
 	if err != nil {

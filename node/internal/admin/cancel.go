@@ -41,10 +41,10 @@ func (a *Admin) CancelPacket(ctx context.Context, q *waystationv1.CancelPacketRe
 type withdrawal struct {
 	erase     bool
 	forgotten bool   // erase even if the packet id is no longer remembered
-	group     string // the stored name of the only group that loses the packet
+	group     string // if set, the packet is cancelled only in the group with this stored name
 }
 
-// feature returns the level that the withdrawal needs, and its name for refusals.
+// feature returns the feature level that the withdrawal needs, and a description of the withdrawal for error messages.
 func (w withdrawal) feature() (level uint32, what string) {
 	switch {
 	case w.erase:
@@ -65,7 +65,7 @@ func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName
 		return nil, 0, err
 	}
 	level, what := w.feature()
-	if err := checkSupport(a.Meta.View(), level, what); err != nil { // an older leader lacks the call, or ignores the group
+	if err := checkSupport(a.Meta.View(), level, what); err != nil { // a leader with an older version lacks the call, or ignores the group
 		return nil, 0, err
 	}
 	q := &peerv1.CancelRequest{

@@ -32,9 +32,8 @@ func catalogRequest(namespaces []meta.Namespace, groups []meta.ConsumerGroup) *p
 	return &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Catalog{Catalog: c}}
 }
 
-// groupsRequest returns the request that applies groups, with the namespaces that they need. It
-// leaves out the groups of namespaces that v does not have. Below meta.FeatureManaged there must be exactly
-// one group.
+// groupsRequest builds the request that applies the groups and their namespaces to the partitions. It omits a group whose
+// namespace is not in v. Below feature level meta.FeatureManaged, the caller must pass exactly one group.
 func groupsRequest(v *meta.View, groups []meta.ConsumerGroup) *peerv1.SpreadRequest {
 	if len(groups) == 1 && !namespace.IsQualified(groups[0].Name) {
 		return groupRequest(groups[0])

@@ -44,7 +44,7 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	for _, x := range list {
 		if resp.MoreMayExist = resp.GetMoreMayExist() || x.GetMoreMayExist(); x.repo == q.GetRepoId() {
 			resp.Sequence, resp.Others = x.GetSequence(), x.GetOthers()
-		} else if x.GetSequence() != 0 { // in the sender's repository, this sequence would mean another packet
+		} else if x.GetSequence() != 0 { // the sequence is omitted, because it does not belong to the requested repository
 			resp.UnorderedRepoId = x.repo
 		}
 	}
@@ -76,7 +76,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 		first, err = erase(q.GetRepoId(), id)
 	}
 	other := api.UnorderedRepoOf(q)
-	if err != nil || other == "" || named.OrSequence { // FindPacket tries a sequence last
+	if err != nil || other == "" || named.OrSequence { // with OrSequence, FindPacket has already tried the unordered packet
 		return []erasedIn{first}, err
 	}
 	if first.repo == other {

@@ -28,7 +28,7 @@ func (a *Admin) flowGroup(id repository.GroupID) flow.Group {
 	if !ok {
 		return flow.Group{Deleted: v.GroupDeleted(uint32(id))}
 	}
-	c, _ := decodeGroup(record) // activating the group reports the error
+	c, _ := decodeGroup(record) // a decoding error is reported when the group is activated
 	return flow.Group{Name: record.Name, Paused: c.Paused, MaxInFlight: c.MaxInFlight}
 }
 

@@ -24,7 +24,7 @@ type Groups struct {
 	*Config
 	admin *Admin
 
-	creating    access.KeyedMutex[string] // by name, while a worker creates the group
+	creating    access.KeyedMutex[string] // locks a group's name while a worker creates the group
 	active      sync.Map                  // stored name to *repository.GroupConfig; written under mu
 	mu          sync.Mutex
 	activeSince map[uint32]time.Time // by id: when the group became active on this node
@@ -66,12 +66,12 @@ func (g *Groups) allActive(yield func(*repository.GroupConfig) bool) {
 
 // Missing implements delivery.GroupSource.
 func (g *Groups) Missing(name string) *refuse.Refusal {
-	_, err := g.find(context.Background(), name, g.admin.views.toFind) // a catch-up limits its own time
+	_, err := g.find(context.Background(), name, g.admin.views.toFind) // no deadline is needed, because toFind has its own timeout
 	r, _ := errors.AsType[*refuse.Refusal](err)
 	return r
 }
 
-// find returns meta's record of a group, or a *refuse.Refusal. view is a method of metaViews.
+// find returns meta's record of a group, or a *refuse.Refusal. The last argument is the method of metaViews that supplies the view to search.
 func (g *Groups) find(ctx context.Context, name string, view func(context.Context, viewTest) (*meta.View, error)) (meta.ConsumerGroup, error) {
 	v, err := view(ctx, listsGroup(name))
 	if err != nil {
@@ -117,7 +117,7 @@ func (g *Groups) createOnDemand(ctx context.Context, name string) (repository.Gr
 	if err := delivery.CheckNewGroup(namespace.Plain(name)); err != nil {
 		return repository.GroupConfig{}, err
 	}
-	if _, err := g.admin.views.toFind(ctx, listsGroup(name)); err != nil { // the group may not be new
+	if _, err := g.admin.views.toFind(ctx, listsGroup(name)); err != nil { // catch up with meta, because the group may already exist
 		return repository.GroupConfig{}, err
 	}
 	if err := g.checkLimit(ctx, name); err != nil {
@@ -171,7 +171,7 @@ func (g *Groups) activate(ctx context.Context, record meta.ConsumerGroup) (repos
 	return c, nil
 }
 
-// storeActive makes a group that every partition has applied available on this node, and returns its newest settings.
+// storeActive makes a group available on this node, and returns the group's newest settings. Every partition must have applied the group.
 func (g *Groups) storeActive(id uint32, c repository.GroupConfig) (newest repository.GroupConfig, changed, deleted bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

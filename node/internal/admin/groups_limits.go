@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// periods normalizes the periods of the group's limits. A limit per second is then stored as in all earlier
-// versions, and needs no feature level.
+// periods normalizes the periods of the group's limits. It stores a period of one second as 0, so that a per-second limit
+// keeps the format of earlier versions and needs no new feature level.
 func (u *settingsUpdate) periods(c *repository.GroupConfig) {
 	u.period("rate_period", "rate_limit", u.s.RateLimit, u.s.RatePeriod, c.RateLimit, &c.RatePeriodMs)
 	u.period("budget_period", "budget", u.s.Budget, u.s.BudgetPeriod, c.Budget, &c.BudgetPeriodMs)
@@ -18,7 +18,7 @@ func (u *settingsUpdate) periods(c *repository.GroupConfig) {
 
 func (u *settingsUpdate) period(field, limitField string, givenLimit *uint32, given *durationpb.Duration, limit uint64, periodMs *uint64) {
 	switch {
-	case *periodMs == ms(time.Second), givenLimit != nil && (given == nil || limit == 0): // a bare number is per second
+	case *periodMs == ms(time.Second), givenLimit != nil && (given == nil || limit == 0): // a limit without a period is per second
 		*periodMs = 0
 	case *periodMs != 0 && limit == 0:
 		u.refuse(field, "requires %s: set it too", limitField)

@@ -10,7 +10,7 @@ import (
 func TestPeriodsFollowTheirLimits(t *testing.T) {
 	for fields, want := range map[string][4]uint64{
 		`"max_batch":1`:                       {50, 60_000, 900, 3_600_000},
-		`"rate_limit":7`:                      {7, 0, 900, 3_600_000}, // as an older client sends it
+		`"rate_limit":7`:                      {7, 0, 900, 3_600_000}, // an older client sends no period
 		`"rate_limit":7,"rate_period":"1s"`:   {7, 0, 900, 3_600_000},
 		`"rate_limit":0,"rate_period":"60s"`:  {0, 0, 900, 3_600_000},
 		`"rate_period":"90s"`:                 {50, 90_000, 900, 3_600_000},

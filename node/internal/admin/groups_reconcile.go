@@ -15,8 +15,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// reconcileProgress is what Groups.reconcile has finished, so that a pass works only on the
-// changes since then.
+// reconcileProgress records the work that Groups.reconcile has finished, so that the next pass handles only newer changes.
 type reconcileProgress struct {
 	namespaces       atomic.Pointer[meta.View] // every partition has this view's namespaces; also read by readiness
 	groups           *meta.View                // this view's groups are active
@@ -47,7 +46,7 @@ func (g *Groups) reconcile(ctx context.Context) error {
 // Reconciled reports whether a pass of reconcile has activated all groups since the node's start.
 func (g *Groups) Reconciled() bool { return g.progress.complete.Load() }
 
-// CheckActive returns an error unless the partitions have the namespaces of v, and its groups are active.
+// CheckActive returns an error unless the partitions have applied all namespaces in v, and all groups in v are active.
 func (g *Groups) CheckActive(v *meta.View) error {
 	if spread := g.progress.namespaces.Load(); len(v.NamespacesChangedSince(spread)) > 0 && (spread == nil || !spread.Created()) {
 		return errors.New("the namespaces are not set up yet")

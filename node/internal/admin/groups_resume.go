@@ -21,10 +21,10 @@ func (a *Admin) prepareResume(ctx context.Context, cfg *repository.GroupConfig, 
 	}
 	held, untilMs := a.groupControl.Hold(ctx, cfg.ID)
 	if a.Meta.View().Cluster.FeatureLevel >= meta.FeatureCombined {
-		cfg.Resumes++ // even if no hold is known, because a partition may not have answered
+		cfg.Resumes++ // count the resume even if no hold was found, because a partition may not have answered
 		return &waystationv1.Resumed{PauseEnded: cfg.Paused, HoldEnded: held}, a.requireLevel(ctx, meta.FeatureCombined, "ending a hold")
 	}
-	if untilMs != 0 && !cfg.Paused && proto.Equal(s, &waystationv1.GroupSettings{Paused: s.Paused}) { // the request would do nothing
+	if untilMs != 0 && !cfg.Paused && proto.Equal(s, &waystationv1.GroupSettings{Paused: s.Paused}) { // the request only asks to end the hold
 		return nil, refuse.Invalid("", "the group stays held until "+time.UnixMilli(untilMs).UTC().Format(time.RFC3339)+
 			", because ending a hold needs feature level 13: update all nodes, run `waystation upgrade --yes`, and resume it again")
 	}

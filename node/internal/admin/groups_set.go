@@ -113,7 +113,7 @@ func (g *Groups) checkLimit(ctx context.Context, name string) error {
 	return groupRefusal(v.CheckGroupLimit(name))
 }
 
-// groupRefusal converts an error of meta about a group. It returns other errors, and nil, unchanged.
+// groupRefusal converts meta's errors about a group to refusals. It returns other errors, and nil, unchanged.
 func groupRefusal(err error) error {
 	switch {
 	case errors.Is(err, meta.ErrGroupExists):
@@ -155,7 +155,7 @@ func groupToProto(record meta.ConsumerGroup) (*waystationv1.Group, error) {
 func groupSettingsOf(c *repository.GroupConfig) *waystationv1.GroupSettings {
 	s := &waystationv1.GroupSettings{Start: new(formatStart(c)), Repos: c.Filter.Repos, Kinds: c.Filter.Kinds, KindResultTtl: map[string]*durationpb.Duration{}}
 	groupFields().load(c, s, true)
-	least, _ := c.WorkerRates() // with its default
+	least, _ := c.WorkerRates() // WorkerRates applies the default minimum
 	s.WorkerRateMin = new(uint32(least))
 	for _, x := range c.KindTTLs {
 		s.KindResultTtl[x.Kind] = msToProto(x.TTLMs)

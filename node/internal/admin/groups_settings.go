@@ -70,7 +70,7 @@ func (u *settingsUpdate) refuse(field, format string, args ...any) {
 	}
 }
 
-// store checks all settings of m against their limits, and copies those that have a field into the record.
+// store validates all settings in m. It then copies each setting that has a matching field into the record.
 func (u *settingsUpdate) store(fields recordFields, m proto.Message, record any) {
 	if name, message := setting.Check(m); name != "" {
 		u.refuse(name, "%s", message)
@@ -94,7 +94,7 @@ func (u *settingsUpdate) workerRate(c *repository.GroupConfig) {
 	}
 }
 
-// kindTTLs sets how long the results of single kinds are kept. A TTL of 0 removes that kind's override.
+// kindTTLs sets the result TTLs of individual packet kinds. A TTL of 0 removes that kind's override.
 func (u *settingsUpdate) kindTTLs(c *repository.GroupConfig) {
 	for kind, ttl := range u.s.GetKindResultTtl() {
 		if limit := wire.DefaultLimits().Kind; kind == "" || len(kind) > limit || !utf8.ValidString(kind) {
@@ -107,7 +107,7 @@ func (u *settingsUpdate) kindTTLs(c *repository.GroupConfig) {
 	}
 }
 
-// patterns sets one list of a new group's filter, which cannot be changed later.
+// patterns sets one pattern list of a new group's filter. For an existing group, it refuses any change to the list.
 func (u *settingsUpdate) patterns(field string, given []string, normalize func([]string) ([]string, error), creating bool, into *[]string) {
 	if len(given) == 0 {
 		return

@@ -53,7 +53,7 @@ func (l *lastBackup) RecordBackup(ctx context.Context, q *waystationv1.RecordBac
 		return l.NoteBackup(ctx, note)
 	}
 	_, failures := peers.Ask(limited, l.admin.Member.All(), peerv1.PeerClient.NoteBackup, own, note)
-	if err := failures[l.admin.Self]; err != nil { // another node may be down, or run an older version
+	if err := failures[l.admin.Self]; err != nil { // other nodes' failures are ignored, because those nodes may be down or run an older version
 		return nil, refuse.OrUnavailable(err)
 	}
 	return &waystationv1.RecordBackupResponse{}, nil

@@ -31,7 +31,7 @@ var refusalBehind = &refuse.Refusal{
 		"send again, or use another node",
 }
 
-// newMetaViews returns the views of a store. lastOperation asks meta's leader once, without retries. allow is member.Member.Allow.
+// newMetaViews returns the views of a store. lastOperation must ask meta's leader only once. The last argument extends a timeout for distant nodes.
 func newMetaViews(store *meta.Store, lastOperation func(context.Context) (uint64, error), allow func(time.Duration) time.Duration) *metaViews {
 	round := func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), allow(catchUpTimeout))
@@ -51,7 +51,7 @@ func newMetaViews(store *meta.Store, lastOperation func(context.Context) (uint64
 	return &metaViews{store, access.NewRounds(round, func() time.Duration { return catchUpPause })}
 }
 
-// current returns a view with all changes that were acknowledged before the call. Listings need it.
+// current returns a view with all changes that were acknowledged before the call.
 func (m *metaViews) current(ctx context.Context) (*meta.View, error) {
 	if m.rounds.Wait(ctx) != nil {
 		return nil, refusalBehind

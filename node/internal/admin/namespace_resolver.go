@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// Namespaces manages the cluster's namespaces, which meta stores. It implements
-// api.NamespaceResolver and api.Namespaces. Groups.reconcile keeps the partitions in step.
+// Namespaces manages the cluster's namespaces, which meta stores. It implements api.NamespaceResolver and api.Namespaces.
+// Groups.reconcile applies the changes to the partitions.
 type Namespaces struct {
 	admin *Admin
 

@@ -132,7 +132,7 @@ func (r *Namespaces) tryUpdate(ctx context.Context, q *waystationv1.UpdateNamesp
 	return r.admin.Calls.SetNamespace(ctx, record.ID, record.Version, c.Append(nil))
 }
 
-// DeleteNamespace serves the API call with the same name. A partition without a leader drops the namespace as soon as it has one.
+// DeleteNamespace serves the API call with the same name. A partition without a leader drops the namespace after its next election.
 func (r *Namespaces) DeleteNamespace(ctx context.Context, q *waystationv1.DeleteNamespaceRequest) (*waystationv1.DeleteNamespaceResponse, error) {
 	if err := checkNamespaceName(q.GetName()); err != nil {
 		return nil, err

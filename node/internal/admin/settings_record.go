@@ -73,7 +73,7 @@ func (fields recordFields) store(m proto.Message, into any) {
 	}
 }
 
-// load is the inverse of store. It leaves out the settings that are 0, unless zeros is set.
+// load copies the settings from a record into m. It omits settings with the value 0, unless the last argument is true.
 func (fields recordFields) load(from any, m proto.Message, zeros bool) {
 	for _, s := range fields {
 		switch f, into := reflect.ValueOf(from).Elem().FieldByIndex(s.index), m.ProtoReflect(); {

@@ -73,7 +73,7 @@ func checkSupport(v *meta.View, level uint32, what string) error {
 	return nil
 }
 
-// raiseClusterLevel marks all data folders, and then raises the level in meta. It does not wait for the partitions.
+// raiseClusterLevel records the feature level in every node's data folder, and then in meta. It does not wait for the partitions.
 func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string) error {
 	v := a.Meta.View()
 	if err := checkSupport(v, level, what); err != nil {
@@ -145,8 +145,8 @@ func supportedLevel(v *meta.View) uint32 {
 // levelOf returns the feature level that this node's replica of a partition has applied.
 func levelOf(p *actors.Partition) uint32 { return uint32(settingsIn(p).FeatureLevel) }
 
-// followFeatureLevel brings the data folder, and then the partitions that this node leads, to the
-// cluster's feature level. It never raises that level.
+// followFeatureLevel applies the cluster's feature level to the data folder, and then to the partitions that this node
+// leads. It never raises the cluster's level.
 func (a *Admin) followFeatureLevel(ctx context.Context) error {
 	level := a.Meta.View().Cluster.FeatureLevel
 	if level < meta.FeatureCorrected {
@@ -168,7 +168,7 @@ func raisePartitionLevels(ctx context.Context, partitions []*actors.Partition, l
 	})
 	errs := parallel.Each(behind, func(p *actors.Partition) error {
 		c := settingsIn(p)
-		if c.Version == 0 || c.FeatureLevel >= level { // it has changed meanwhile
+		if c.Version == 0 || c.FeatureLevel >= level { // the partition's settings have changed since the check above
 			return nil
 		}
 		c.Version++

@@ -152,7 +152,7 @@ func (l *workerList) ago(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(l.now.Add(-time.Duration(ms) * time.Millisecond))
 }
 
-// state returns Worker.state. A worker sends no heartbeats while its breaker is open.
+// state returns the value of Worker.state. It checks the circuit breaker first, because a worker with an open breaker sends no heartbeats.
 func (m *mergedWorker) state() string {
 	switch self := m.newestReport.GetSelf(); {
 	case self.GetBreakerOpen():
@@ -178,7 +178,7 @@ func (m *mergedWorker) healthy() bool {
 	return time.Duration(m.silenceMs())*time.Millisecond < diagnosis.MissedHeartbeats*every
 }
 
-// silenceMs returns the time since the worker itself was heard.
+// silenceMs returns the time since the last message from the worker.
 func (m *mergedWorker) silenceMs() int64 {
 	return cmp.Or(m.newestReport.GetSelf().GetSilentMs(), m.silentMs)
 }

@@ -87,7 +87,7 @@ func invalidZones(field string, err error) error {
 	return refuse.Invalid(field, strings.TrimPrefix(err.Error(), meta.ErrInvalid.Error()+": "))
 }
 
-// surveyZones asks all nodes. It returns nil at once if no node has a zone.
+// surveyZones builds a survey of the zones from all nodes' reports. It returns nil at once if no node has a zone.
 func (a *Admin) surveyZones(ctx context.Context) *zones.Survey {
 	v := a.Meta.View()
 	if len(zones.Names(v.Members())) == 0 {
@@ -96,7 +96,7 @@ func (a *Admin) surveyZones(ctx context.Context) *zones.Survey {
 	return zones.NewSurvey(v, a.Member.Reports(ctx), a.Settings.Replication)
 }
 
-// zoneWarning returns a warning if draining or removing the node would make the loss of a zone fatal, or "".
+// zoneWarning returns a warning if the cluster would no longer survive the loss of a zone after the node is drained or removed. Otherwise it returns "".
 func (a *Admin) zoneWarning(ctx context.Context, n identity.NodeID, state meta.NodeState) string {
 	if state == meta.NodeActive {
 		return ""

@@ -29,7 +29,7 @@ func (c *Calls) SetGate(g *access.Gate) { c.gate = g }
 // errNoRule refuses a call that access.NewRules does not list.
 var errNoRule = &refuse.Refusal{Code: refuse.CodePermissionDenied, Message: "this call has no access rule, so nobody may make it"}
 
-// NewCaller begins a client's call. It returns nil without a gate.
+// NewCaller returns the Caller for a new call from a client, or nil if g is nil.
 func NewCaller(g *access.Gate, rule *access.Rule, local net.Addr, forwardedFor []string) *access.Caller {
 	if g == nil {
 		return nil
@@ -101,7 +101,7 @@ func (c *Calls) admitStreamWith(method string, credentials credentialSource, h g
 		}
 		if ref := namespace.FromContext(ctx); ref.ID != namespace.Default { // see package nsmeta
 			if err := stream.SetHeader(metadata.Pairs(namespace.MetadataKey, ref.Name)); err != nil {
-				return GRPCError(context.Canceled) // gRPC reports a stream that its caller has closed as an internal error
+				return GRPCError(context.Canceled) // the client has closed the stream, which gRPC would report as an internal error
 			}
 		}
 		err = h(srv, admittedStream{stream, ctx})

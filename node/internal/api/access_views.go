@@ -15,8 +15,8 @@ import (
 
 // This file has the calls whose answers depend on the caller.
 
-// DescribeCluster serves the API call with the same name. A namespace's key gets what a client needs to find the nodes
-// and leaders and to know their features, and nothing that names other namespaces or describes the machines.
+// DescribeCluster serves the API call with the same name. A key limited to one namespace gets only the data that clients need:
+// the nodes, their features and the leaders. Such a key gets no information about other namespaces or about the machines.
 func (c *Calls) DescribeCluster(ctx context.Context, _ *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
 	all := c.cluster.Describe(ctx)
 	if all == nil {
@@ -76,7 +76,7 @@ func (c *Calls) VisibleGroup(ctx context.Context, name string, withCounts bool) 
 	return c.groupNamed(ctx, name)
 }
 
-// withKeyHint adds the remedy for a worker with a key whose group does not exist.
+// withKeyHint adds advice to a "group not found" error if the caller has a key, because a worker with a key cannot create groups.
 func withKeyHint(caller *access.Caller, err error) error {
 	if r := missingGroup(err); r != nil && caller.Key() != nil {
 		return &refuse.Refusal{Code: r.Code, Field: r.Field, Message: r.Message + "; a worker with a key creates no group, so an admin must run `group create`"}
@@ -113,7 +113,7 @@ func (s managedService) GetNamespace(ctx context.Context, q *waystationv1.GetNam
 	return s.management.GetNamespace(ctx, q)
 }
 
-// ListNamespaces serves the API call with the same name. A namespace's key gets its own namespace.
+// ListNamespaces serves the API call with the same name. A key limited to one namespace sees only that namespace.
 func (s managedService) ListNamespaces(ctx context.Context, q *waystationv1.ListNamespacesRequest) (*waystationv1.ListNamespacesResponse, error) {
 	if !access.FromContext(ctx).Confined() {
 		return s.management.ListNamespaces(ctx, q)
@@ -135,7 +135,7 @@ func (s managedService) ListAudit(ctx context.Context, q *waystationv1.ListAudit
 	return s.management.ListAudit(ctx, q)
 }
 
-// ListGroups serves the API call with the same name. The node catches up first, because clients conclude from the list that a group does not exist.
+// ListGroups serves the API call with the same name. The node first catches up with meta, because clients treat an unlisted group as nonexistent.
 func (c *Calls) ListGroups(ctx context.Context, q *waystationv1.ListGroupsRequest) (*waystationv1.ListGroupsResponse, error) {
 	if err := access.FromContext(ctx).CatchUp(ctx); err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func (c *Calls) ListGroups(ctx context.Context, q *waystationv1.ListGroupsReques
 			return nil, caller.Deny("counts", "need the permission monitor, which the key %s lacks", caller.Key().Name)
 		}
 		resp, err := c.management.ListGroups(ctx, q)
-		if err == nil && !SelectsGroupsPage(q) { // a page was already filtered before paging
+		if err == nil && !SelectsGroupsPage(q) { // a paged response already contains only the visible groups
 			resp.Groups = visibleGroups(ctx, resp.GetGroups(), true)
 		}
 		return resp, err

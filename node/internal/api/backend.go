@@ -105,7 +105,7 @@ type Queries interface {
 	LogTimeMs() int64
 }
 
-// Cluster manages nodes, consumer groups and producers. A method with the name of a call serves that call.
+// Cluster manages nodes, consumer groups and producers. A method that is named after an API call serves that call.
 type Cluster interface {
 	// OpenProducer assigns a producer its next epoch. It returns once all partitions refuse the
 	// lower epochs.

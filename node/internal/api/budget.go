@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 )
 
-// ByteBudget is a number of bytes that concurrent requests reserve parts of. It never blocks.
+// ByteBudget limits the total bytes that concurrent requests may reserve. It never blocks.
 type ByteBudget struct {
 	limit         int64
 	used          atomic.Int64
@@ -40,7 +40,7 @@ func (b *ByteBudget) Grow(n, own int64) bool {
 	return true
 }
 
-// Release returns n reserved bytes.
+// Release frees n reserved bytes.
 func (b *ByteBudget) Release(n int64) {
 	b.used.Add(-n)
 	b.totalReleased.Add(n)

@@ -25,7 +25,7 @@ type Calls struct {
 	cluster         Cluster
 	management      waystationv1.WaystationServer // nil on the peer port
 	demand          DemandMeter
-	service         waystationv1.WaystationServer // see service.go
+	service         waystationv1.WaystationServer // dispatches each call to the method with the same name
 	handlers        map[string]grpc.MethodHandler
 	namespaces      NamespaceResolver
 	rules           access.Rules
@@ -42,8 +42,8 @@ type Calls struct {
 	overloads       overloadCounter
 	streams         *Streams
 	buffers         *codec.Pool
-	codec           *codec.Codec  // uses the pool in the field buffers
-	unpacking       chan struct{} // a semaphore: see publishStream.unpack
+	codec           *codec.Codec  // allocates from c.buffers
+	unpacking       chan struct{} // a semaphore that limits how many large frames are unpacked concurrently
 
 	// Buffers that work streams reuse: *[]delivery.Delivery, and *[]byte for the encoded messages.
 	deliveryPool, messagePool sync.Pool

@@ -9,7 +9,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// This file has the calls that Cluster serves with the help of Calls.
+// This file has the API calls that need code in Calls in addition to a method of Cluster.
 
 // OpenProducer serves the API call with the same name.
 func (c *Calls) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error) {

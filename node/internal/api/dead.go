@@ -22,7 +22,7 @@ func (c *Calls) ListDeadLetters(ctx context.Context, q *waystationv1.ListDeadLet
 	}
 	page := deadLetterQueryOf(q)
 	page.Repo, page.Limit, page.Packets = repo, q.GetLimit(), q.GetPackets() || q.GetExport()
-	if err := page.Errors.Check(); err != nil { // checked before forwarding, which fails for invalid UTF-8
+	if err := page.Errors.Check(); err != nil { // validate here, because a request with invalid UTF-8 cannot be forwarded
 		return nil, err
 	}
 	list, next, err := c.delivery.DeadLetters(ctx, page)
@@ -86,8 +86,8 @@ func deadLetterCommandOf(action repository.DeadAction, q interface {
 	return o
 }
 
-// redriveOrDiscard handles up to deadPageLen dead letters at a time. A rate is spread over
-// deadPagesPerSecond pages.
+// redriveOrDiscard handles dead letters in pages of at most deadPageLen. With a rate limit, it divides each second's dead
+// letters into deadPagesPerSecond pages.
 const (
 	deadPageLen        = 1000
 	deadPagesPerSecond = 10

@@ -24,7 +24,7 @@ import (
 // MaxNamedLetters limits how many dead letters one redrive or discard request may list.
 const MaxNamedLetters = 1000
 
-// deadLetterFilter is what all requests about dead letters have in common.
+// deadLetterFilter has the filter fields that all dead-letter requests share.
 type deadLetterFilter interface {
 	apijson.DeadLetterConditions
 	GetGroup() string
@@ -45,7 +45,7 @@ func deadLetterQueryOf(q deadLetterFilter) query.DeadLetterQuery {
 	}
 }
 
-// WithEndTime appends an operation's end time to a cursor, unless that is empty.
+// WithEndTime appends an operation's end time to a cursor. An empty cursor stays empty.
 func WithEndTime(cursor string, untilMs int64) string {
 	if cursor == "" {
 		return ""
@@ -98,7 +98,7 @@ func (c *Calls) exportPage(ctx context.Context, group string, list []*waystation
 	return out, nil
 }
 
-// clusterID reads the id from the routes if possible, because Describe asks every node.
+// clusterID returns the cluster's id. It prefers the local routing table, because Describe sends a request to every node.
 func (c *Calls) clusterID(ctx context.Context) string {
 	if r, ok := c.relay.(RoutedRelay); ok {
 		var resp waystationv1.PublishStreamResponse
@@ -109,8 +109,8 @@ func (c *Calls) clusterID(ctx context.Context) string {
 	return c.cluster.Describe(ctx).GetClusterId()
 }
 
-// redriveOrDiscardNamed is like redriveOrDiscard for a request that may name its dead letters. They are handled in
-// order, because that becomes the order of their new sequences.
+// redriveOrDiscardNamed is like redriveOrDiscard, for a request that may list individual dead letters. It handles them one
+// after another, so that their new sequences follow the order of the list.
 func (c *Calls) redriveOrDiscardNamed(ctx context.Context, o query.DeadLetterCommand, letters []*waystationv1.DeadLetterRef, limit, rate uint32) (done query.DeadLetterProgress, err error) {
 	if len(letters) == 0 {
 		return c.redriveOrDiscard(ctx, o, limit, rate)

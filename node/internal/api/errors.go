@@ -29,7 +29,7 @@ const (
 	CodeTooLate          = "TOO_LATE"
 )
 
-// TooLarge uses INVALID_ARGUMENT, not RESOURCE_EXHAUSTED, because a retry cannot help.
+// TooLarge returns the refusal for an oversized field. Its code is INVALID_ARGUMENT, not RESOURCE_EXHAUSTED, because a retry cannot help.
 func TooLarge(field, message string) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: field, Message: message, HTTP: http.StatusRequestEntityTooLarge}
 }
@@ -39,8 +39,8 @@ func Unavailable(message string, retryAfter time.Duration) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeUnavailable, Message: message, RetryAfter: retryAfter}
 }
 
-// ErrDraining has a short delay, so that the client continues on another node at once. The
-// leaderships have already moved by then. A client that finds no other node uses its own back-off.
+// ErrDraining is the refusal of a draining node. Its retry delay is short, because other nodes have already taken over as
+// leaders. A client that finds no other node uses its own back-off.
 var ErrDraining = Unavailable("the node is draining; use another node, or this one after it restarts", 10*time.Millisecond)
 
 // unknownOutcomeRetryDelay is the retry delay after an unknown outcome.
@@ -100,7 +100,7 @@ func statuses(e *refuse.Refusal) (codes.Code, int) {
 		return codes.Unauthenticated, http.StatusUnauthorized
 	case refuse.CodePermissionDenied:
 		return codes.PermissionDenied, http.StatusForbidden
-	case CodeTooLate: // only HTTP has this code and the next
+	case CodeTooLate: // CodeTooLate and CodeMethodNotAllowed occur only over HTTP
 		return codes.Internal, http.StatusConflict
 	case CodeMethodNotAllowed:
 		return codes.Internal, http.StatusMethodNotAllowed
@@ -127,8 +127,8 @@ func ErrorFromProto(e *waystationv1.Error) *refuse.Refusal {
 	}
 }
 
-// ErrorProto returns e as a message, for one element of a response, or nil for nil. Many errors quote the request, so
-// it removes keys that were sent in the wrong place.
+// ErrorProto converts e to a protobuf message, or returns nil if e is nil. It redacts access keys, because many errors
+// quote the request, and a client may have put its key into the wrong field.
 func ErrorProto(e *refuse.Refusal) *waystationv1.Error {
 	if e == nil {
 		return nil

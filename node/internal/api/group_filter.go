@@ -29,7 +29,7 @@ func KindPatterns(list []string) ([]string, error) {
 // CheckNewPatterns is like setting.CheckNewPatterns for a field of a request. The error is a *refuse.Refusal.
 func CheckNewPatterns(field string, list []string) error {
 	if len(strings.Join(list, ",")) > 2*repository.MaxPatternBytes {
-		return nil // refused for its size
+		return nil // a separate check refuses a list that is this long
 	}
 	if err := setting.CheckNewPatterns(list); err != nil {
 		return refuse.Invalid(field, err.Error())
@@ -37,7 +37,7 @@ func CheckNewPatterns(field string, list []string) error {
 	return nil
 }
 
-// CheckNewFilter is like CheckNewPatterns for both lists of a new group.
+// CheckNewFilter calls CheckNewPatterns for a new group's repository patterns and kind patterns.
 func CheckNewFilter(s *waystationv1.GroupSettings) error {
 	return cmp.Or(CheckNewPatterns("repos", s.GetRepos()), CheckNewPatterns("kinds", s.GetKinds()))
 }

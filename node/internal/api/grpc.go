@@ -24,9 +24,9 @@ type GRPC struct {
 	scalerStreams  Shares[string] // the open streams of each connection, by the client's address and port
 }
 
-// NewGRPC returns the gRPC interface of calls. arriving limits how many unary requests with a
-// packet are read at the same time, and separately how many others; 0 means no limit. The server
-// must use the codec of internal/protocol/codec.
+// NewGRPC returns the gRPC interface for the given Calls. The second argument limits how many unary requests are read
+// concurrently; 0 means no limit. Requests with and without a packet are counted separately. The server must use the codec
+// of internal/protocol/codec.
 func NewGRPC(calls *Calls, arriving int) *GRPC {
 	return &GRPC{calls: calls, publishPermits: NewReadPermits(arriving), otherPermits: NewReadPermits(arriving)}
 }

@@ -86,7 +86,7 @@ func (h *Health) UnreadyReason() string {
 	return ""
 }
 
-// WarningText returns what is wrong although the node is ready, or "".
+// WarningText describes a problem that does not affect the node's readiness, or returns "".
 func (h *Health) WarningText() string {
 	if h.warning != nil {
 		if err := h.warning(); err != nil {

@@ -44,7 +44,7 @@ func (c *Calls) SearchPackets(ctx context.Context, q *waystationv1.SearchPackets
 		return nil, err
 	}
 	text := query.TextQuery{Repo: repo, Text: q.GetText(), Limit: q.GetLimit(), Cursor: q.GetCursor()}
-	if err := text.Check(); err != nil { // checked before forwarding, which fails for invalid UTF-8
+	if err := text.Check(); err != nil { // validate here, because a request with invalid UTF-8 cannot be forwarded
 		return nil, err
 	}
 	out := &waystationv1.SearchPacketsResponse{}
@@ -78,8 +78,8 @@ func onlyGroup[T interface{ GetGroup() string }](list []T, group string) []T {
 	return slices.DeleteFunc(list, func(x T) bool { return group != "" && x.GetGroup() != group })
 }
 
-// resolveVisible resolves the name of a repository whose state the caller may see. The bool reports whether the caller
-// may also see what senders and workers have written.
+// resolveVisible checks that the caller may see a repository's state, and resolves the repository's name. The bool reports
+// whether the caller may also read the data from senders and workers.
 func (c *Calls) resolveVisible(ctx context.Context, spelling string) (repo string, reads bool, err error) {
 	caller := access.FromContext(ctx)
 	if reads = caller.Has(access.Read) && caller.Reaches(spelling); !reads && !caller.Has(access.Monitor) {

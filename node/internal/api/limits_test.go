@@ -182,7 +182,7 @@ func TestRedrivesCountForTheRate(t *testing.T) {
 		discard bool
 		limit   uint32
 		calls   int
-		each    uint64 // dead letters of each call
+		each    uint64 // the number of dead letters that each call handles
 		takes   time.Duration
 	}{
 		"no rate":         {quota.Limits{}, false, 0, 1, 5, 0},
@@ -276,7 +276,7 @@ func TestWrongKeysSlowNobodyElseDown(t *testing.T) {
 			testkit.Equal(t, "a valid key", []any{limitedPublish(good.ctx, c), time.Since(begin)}, []any{nil, time.Duration(0)})
 		}
 		running.Wait()
-		// The first question is asked at once, and the last one after the flood.
+		// Two queries to the cluster do not count towards the rate: the first runs at once, and the last runs after the flood.
 		if n := f.gate.Questions(); (n-2)*nodes > 10*seconds || n == 0 || delayed.Load() < 500 {
 			t.Errorf("%d questions by one of %d nodes in %d s, and %d delayed refusals", n, nodes, seconds, delayed.Load())
 		}

@@ -26,7 +26,7 @@ const (
 // Pulses are expected only after the first one on a stream. Older clients send none, and a client that cannot send
 // them must not lose its work for that reason.
 type liveness struct {
-	lease     time.Duration // when the stream was opened
+	lease     time.Duration // the lease duration at the time when the stream was opened
 	heartbeat time.Duration // WorkOpen.heartbeat_ms
 	limit     time.Duration // WorkOpen.stall_ms
 	listing   *delivery.WorkerLiveness
@@ -66,7 +66,7 @@ func (v *liveness) unheard(now time.Time) time.Duration {
 	return min(now.Sub(v.lastRequest), now.Sub(v.lastPulse))
 }
 
-// mayBeBusy reports whether the node may renew the worker's leases.
+// mayBeBusy reports whether a silent worker may be busy rather than frozen. Only then does the node renew the worker's leases.
 func (v *liveness) mayBeBusy(now time.Time) bool {
 	return v.limit > 0 && (v.lastPulse.IsZero() || v.unheard(now) <= v.pulseInterval()+pulseSlack)
 }

@@ -17,10 +17,10 @@ import (
 // headers as incoming metadata, and the client's connection as peer. Local implements grpc.ClientConnInterface.
 type Local struct {
 	codec    *codec.Codec
-	handlers map[string]grpc.StreamHandler // by the methods' full names
+	handlers map[string]grpc.StreamHandler // keyed by the full gRPC method name
 }
 
-// NewLocal returns the local interface of calls.
+// NewLocal returns a Local that invokes the given Calls.
 func NewLocal(calls *Calls) *Local {
 	l := &Local{codec: calls.codec, handlers: map[string]grpc.StreamHandler{}}
 	NewGRPC(calls, 0).Register(l) // the requests are in memory already, so they need no read permits

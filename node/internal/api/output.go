@@ -29,7 +29,7 @@ func (c *Calls) ReadOutput(ctx context.Context, q *waystationv1.ReadOutputReques
 	if err := access.FromContext(ctx).CheckRead(q.GetRepoId()); err != nil {
 		return nil, err
 	}
-	if err := c.checkNotDraining(); err != nil { // a drain only interrupts waits, and a reader with new output never waits
+	if err := c.checkNotDraining(); err != nil { // without this check, a reader that always finds new output would never notice the drain
 		return nil, err
 	}
 	return findPacket(c, q, func(spelling string, name query.PacketName) (*waystationv1.ReadOutputResponse, error) {

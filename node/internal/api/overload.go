@@ -14,7 +14,7 @@ type overloadCounter func(reason, message string, n int)
 // request is served.
 func (c *Calls) CountOverloads(count func(reason, message string, n int)) { c.overloads = count }
 
-// RefuseOverload counts and returns a refusal for bytes that do not fit into b. purpose says what b is for.
+// RefuseOverload returns the refusal for a request that does not fit into the budget b, and counts the refusal. The purpose describes b in the message.
 func (c *Calls) RefuseOverload(reason, purpose string, b *ByteBudget, bytes int64) error {
 	return c.overloads.refuse(reason, purpose, b, bytes)
 }

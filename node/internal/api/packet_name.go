@@ -51,13 +51,13 @@ func FindPacket[T any](q PacketRequest, try func(repo string, name query.PacketN
 	return x, unknown
 }
 
-// findPacket is like FindPacket for reads, at the node that the client has called. Other nodes name the repository
-// exactly. A sequence can be read even while the unordered packet's partition is unavailable.
+// findPacket is like FindPacket, for reads. It can read a packet by sequence even while the unordered packet's partition is
+// unavailable. For a forwarded request it tries only the given repository, because the forwarding node tries the alternatives.
 func findPacket[T any](c *Calls, q PacketRequest, try func(repo string, name query.PacketName) (T, error)) (T, error) {
 	if _, routed := c.relay.(RoutedRelay); !routed {
 		return try(q.GetRepoId(), packetName(q))
 	}
-	var failed error // of the search for an unordered packet
+	var failed error // the error from looking up the id as an unordered packet
 	x, err := FindPacket(q, func(repo string, name query.PacketName) (T, error) {
 		x, err := try(repo, name)
 		if repo != q.GetRepoId() && err != nil && ErrorOf(err).Code != refuse.CodeNotFound && !IsNoUnordered(err) {

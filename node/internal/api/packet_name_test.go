@@ -13,7 +13,7 @@ import (
 func TestNumberIsAnIDThenAnUnorderedIDThenASequence(t *testing.T) {
 	unknown := &refuse.Refusal{Code: refuse.CodeNotFound, Field: "packet_id"}
 	for _, x := range []struct {
-		id, unordered error // the answers to the first two tries
+		id, unordered error // the results of the lookup by id and of the lookup as an unordered packet
 		want          string
 		err           error
 	}{
@@ -21,7 +21,7 @@ func TestNumberIsAnIDThenAnUnorderedIDThenASequence(t *testing.T) {
 		{unknown, nil, "unordered", nil},
 		{unknown, unknown, "sequence", nil},
 		{unknown, refuse.Invalid("repo_id", "is too long"), "sequence", nil},
-		{unknown, refuse.NotLeader, "unordered", refuse.NotLeader}, // the sequence could be another packet
+		{unknown, refuse.NotLeader, "unordered", refuse.NotLeader}, // the sequence is not tried, because it could name a different packet
 	} {
 		q := &waystationv1.CancelPacketRequest{RepoId: "r", PacketId: "7", OrSequence: true}
 		got, err := FindPacket(q, func(repo string, name query.PacketName) (string, error) {

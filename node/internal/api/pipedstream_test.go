@@ -29,7 +29,7 @@ type pipedStream struct {
 	requests       chan []byte
 	sent           chan []byte
 	frames         []*codec.PublishFrame
-	sends, failing int // the send whose number (from 1) equals the field failing returns an error
+	sends, failing int // the number of sends so far, and the number (from 1) of the send that must fail
 	ended          bool
 	err            error // of the handler
 }

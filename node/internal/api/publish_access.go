@@ -61,8 +61,8 @@ func reaches(caller *access.Caller, p *wire.Packet) bool {
 	return p.Bad != nil || len(p.Repo) == 0 || caller.Reaches(unsafe.String(&p.Repo[0], len(p.Repo))) // Reaches does not keep the name
 }
 
-// FilterFrame answers the packets for which check returns a refusal, and removes them from f. If none remains, it
-// releases f and returns false. check may change its packet.
+// FilterFrame calls the check function for each packet, which the function may modify. It answers the refused packets and
+// removes them from f. If no packet remains, it releases f and returns false.
 func FilterFrame(f *actors.Frame, sink actors.Sink, check func(*wire.Packet) *refuse.Refusal) bool {
 	var refused []actors.PublishResult
 	kept, indexes := f.Packets[:0], make([]uint64, 0, len(f.Packets))
@@ -85,7 +85,7 @@ func FilterFrame(f *actors.Frame, sink actors.Sink, check func(*wire.Packet) *re
 
 func removeUnreached(caller *access.Caller, f *actors.Frame, sink actors.Sink) bool {
 	var refusedRepo []byte
-	var refusal *refuse.Refusal // adjacent packets of one repository share it, and are counted once
+	var refusal *refuse.Refusal // reused for adjacent packets of one repository, so that the refusal is counted once
 	return FilterFrame(f, sink, func(p *wire.Packet) *refuse.Refusal {
 		if reaches(caller, p) {
 			return nil
@@ -143,7 +143,7 @@ func (c *Calls) offerFrame(ctx context.Context, caller *access.Caller, f *actors
 	}
 }
 
-// offerPaced offers a frame in pieces, each when the caller's rate allows it.
+// offerPaced splits a frame into pieces, and offers each piece as soon as the caller's rate limit allows.
 func (c *Calls) offerPaced(ctx context.Context, caller *access.Caller, f *actors.Frame, sink actors.Sink, maxWait time.Duration, keepAlive func()) {
 	var holders atomic.Int32
 	holders.Store(1)

@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Levels is a Cluster whose nodes may run different versions.
+// Levels is an optional interface of a Cluster. It handles the features that nodes with an older version lack.
 type Levels interface {
-	// EnableUnordered returns once the cluster is at the feature level of unordered packets.
+	// EnableUnordered returns once the cluster's feature level supports unordered packets.
 	EnableUnordered(ctx context.Context) error
 	// CheckNextSupport fails while a node runs a version that would ignore a settlement's next packets.
 	// It does not block.

@@ -15,27 +15,27 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// maxPacedRequestWait limits how long a frame in a single request waits for its caller's rate. It is shorter
-// than a stream's wait, because the node cannot show meanwhile that it is alive.
+// maxPacedRequestWait limits how long a rate limit may delay a frame that was sent as a single request. It is shorter than
+// the limit for streams, because the node cannot send keep-alives during a single request.
 const maxPacedRequestWait = time.Second
 
 // FrameCall is a frame that was published in a single request. It collects the encoded results.
 type FrameCall struct {
 	calls *Calls
-	done  chan struct{} // closed with the last result
+	done  chan struct{} // closed when the last result has arrived
 
 	mu      sync.Mutex
 	encoded []byte   // the results in the order of their arrival
-	spans   [][2]int // each packet's part of encoded
+	spans   [][2]int // the position of each packet's result in the field encoded
 	missing int
-	nodes   []*waystationv1.RouteNode // read at the first refusal that names a leader
+	nodes   []*waystationv1.RouteNode // the cluster's nodes; loaded when a refusal first names a leader
 }
 
 // Buffers returns the pool for the bodies of requests and responses in protobuf.
 func (c *Calls) Buffers() *codec.Pool { return c.buffers }
 
-// OfferFrame publishes a frame like a PublishStream call, and takes ownership of body, which is from Buffers. It
-// blocks while the caller is above its rate, but does not wait for the results.
+// OfferFrame publishes a frame in the same way as PublishStream. It takes ownership of the body, which must come from the
+// pool that Buffers returns. It blocks while the caller exceeds its rate limit, but does not wait for the results.
 func (c *Calls) OfferFrame(ctx context.Context, body *[]byte) (*FrameCall, error) {
 	if err := c.checkNotDraining(); err != nil {
 		c.buffers.Put(body)
@@ -74,12 +74,12 @@ func (f *FrameCall) Results(rs []actors.PublishResult) {
 	}
 }
 
-// httpAddress returns the HTTP address of the node with a gRPC address, or "". The caller holds f.mu.
+// httpAddress returns the HTTP address of the node with the given gRPC address, or "". The caller holds f.mu.
 func (f *FrameCall) httpAddress(grpcAddress string) string {
 	if f.nodes == nil {
 		var resp waystationv1.PublishStreamResponse
 		message, _, _ := f.calls.routes(namespace.Default)
-		_ = proto.Unmarshal(message, &resp) // without routes there is no hint
+		_ = proto.Unmarshal(message, &resp) // after an error the list stays empty, and no address is returned
 		f.nodes = resp.GetRoutes().GetNodes()
 	}
 	for _, n := range f.nodes {

@@ -40,7 +40,7 @@ type publishStream struct {
 	ns      namespace.ID
 	caller  *access.Caller // nil on a stream from another node
 
-	*Window               // its lock guards the fields below
+	*Window               // the Window's mutex guards the fields below
 	fullMessages [][]byte // ready to be sent
 	openMessage  []byte   // being filled
 }
@@ -168,9 +168,8 @@ func (p *publishStream) readLoop() error {
 	}
 }
 
-// unpack expands the packed packets of a frame. A few bytes can expand to the largest packet, and the intake budget
-// counts them only afterwards. So the node expands no more large frames at a time than it has cores. Ordinary frames
-// do not wait behind them.
+// unpack decompresses the packed packets of a frame. The node unpacks at most one large frame per CPU core at a time,
+// because the intake budget counts the expanded bytes only afterwards. Smaller frames do not wait for this limit.
 func (p *publishStream) unpack(f *codec.PublishFrame) {
 	size := wire.StatedSize(f.Packets)
 	if size > largeFrameBytes {
@@ -259,7 +258,7 @@ func (p *publishStream) send(chunk []byte) (err error) {
 	return p.stream.SendMsg(&codec.Raw{Bytes: chunk, Release: func() { p.buffers.Put(&chunk) }})
 }
 
-// appendRateLimit adds the state of the caller's limit to an encoded PublishStreamResponse, if it has a limited rate.
+// appendRateLimit adds the state of the caller's rate limit, if there is a limit, to an encoded PublishStreamResponse.
 func appendRateLimit(response []byte, caller *access.Caller) ([]byte, error) {
 	r, ok := caller.Share().Tightest()
 	if !ok {

@@ -24,7 +24,7 @@ const ReadPermitLimit = time.Second
 // limits the reads of their connections instead.
 type ReadPermits struct {
 	taken  chan struct{}
-	ofTeam sync.Map // *ReadPermits by namespace.ID: see TeamShare
+	ofTeam sync.Map // maps a namespace.ID to the *ReadPermits for that namespace's share (see TeamShare)
 }
 
 // NewReadPermits returns a semaphore with n permits. If n is not positive, it returns nil, which

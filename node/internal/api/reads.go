@@ -21,7 +21,7 @@ import (
 // copies of the response in memory while it is sent. All copies count against a budget until the response's Release is called.
 func (c *Calls) ReadStored(ctx context.Context, request proto.Message, copies int) (*codec.Raw, error) {
 	if q, ok := request.(*waystationv1.ReadPacketsRequest); ok && q.GetWaitMs() > 0 {
-		if err := c.awaitPacket(ctx, q); err != nil { // first, because it must not hold a read permit
+		if err := c.awaitPacket(ctx, q); err != nil { // wait before taking a read permit, so that the wait does not block other reads
 			return nil, err
 		}
 	}
@@ -81,13 +81,13 @@ func (c *Calls) lookupIn(ctx context.Context, spelling string, name query.Packet
 }
 
 const (
-	// leaderWait is how long awaitPacket waits at one leader before it asks again who leads.
+	// leaderWait is how long awaitPacket waits at one leader before it looks up the leader again.
 	leaderWait = 2 * time.Second
 	// minLeaderWait prevents a busy loop in awaitPacket if the leader is older and returns without waiting.
 	minLeaderWait = 50 * time.Millisecond
 )
 
-// awaitPacket serves ReadPacketsRequest.wait_ms.
+// awaitPacket waits until the first requested packet exists, for at most q.WaitMs.
 func (c *Calls) awaitPacket(ctx context.Context, q *waystationv1.ReadPacketsRequest) error {
 	caller, wait, from := access.FromContext(ctx), time.Duration(q.GetWaitMs())*time.Millisecond, max(q.GetFrom(), 1)
 	if wait > time.Minute {
@@ -108,7 +108,7 @@ func (c *Calls) awaitPacket(ctx context.Context, q *waystationv1.ReadPacketsRequ
 			if local || err != nil || resp.GetHead() >= from || time.Until(end) < time.Millisecond {
 				return struct{}{}, err
 			}
-			cadence.Sleep(ctx, min(minLeaderWait-time.Since(begin), time.Until(end))) // the next call reports the end of ctx
+			cadence.Sleep(ctx, min(minLeaderWait-time.Since(begin), time.Until(end))) // if ctx ends, the next iteration returns the error
 		}
 	})
 	return err
@@ -121,7 +121,7 @@ func (c *Calls) readPackets(ctx context.Context, q *waystationv1.ReadPacketsRequ
 		return nil, err
 	}
 	q = &waystationv1.ReadPacketsRequest{RepoId: repo, From: q.GetFrom(), Limit: q.GetLimit()}
-	rest := &waystationv1.ReadPacketsResponse{NamespaceId: uint32(namespace.FromContext(ctx).ID)} // an older leader omits it
+	rest := &waystationv1.ReadPacketsResponse{NamespaceId: uint32(namespace.FromContext(ctx).ID)} // set here, because older leaders omit the field
 	switch raw, local, err := c.readAtLeader(ctx, repo, waystationv1.Waystation_ReadPackets_FullMethodName, q, &waystationv1.ReadPacketsResponse{}); {
 	case err != nil:
 		return nil, err
@@ -144,7 +144,7 @@ func (c *Calls) readPackets(ctx context.Context, q *waystationv1.ReadPacketsRequ
 	return appendRest(b, rest)
 }
 
-// resolveReadable resolves the name of a repository whose contents the caller may read.
+// resolveReadable checks that the caller may read a repository's contents, and resolves the repository's name.
 func (c *Calls) resolveReadable(ctx context.Context, repo string) (string, error) {
 	if err := access.FromContext(ctx).CheckRead(repo); err != nil {
 		return "", err
@@ -152,7 +152,7 @@ func (c *Calls) resolveReadable(ctx context.Context, repo string) (string, error
 	return c.resolve(ctx, repo)
 }
 
-// callLeaderOf is as in RoutedRelay. With any other relay, all repositories are local.
+// callLeaderOf calls RoutedRelay.CallLeaderOf. If the relay is not a RoutedRelay, it reports every repository as local.
 func (c *Calls) callLeaderOf(ctx context.Context, repo, method string, request proto.Message, response any) (local bool, err error) {
 	if r, ok := c.relay.(RoutedRelay); ok {
 		return r.CallLeaderOf(ctx, repo, method, request, response)
@@ -208,7 +208,7 @@ func (c *Calls) ResolveRepository(ctx context.Context, q *waystationv1.ResolveRe
 	return &waystationv1.ResolveRepositoryResponse{RepoId: name}, err
 }
 
-// resolve is as in Resolver. With any other relay, a name has only one spelling.
+// resolve calls Resolver.Resolve. If the relay is not a Resolver, it returns the name unchanged.
 func (c *Calls) resolve(ctx context.Context, repo string) (string, error) {
 	if r, ok := c.relay.(Resolver); ok {
 		return r.Resolve(ctx, repo)

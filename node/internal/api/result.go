@@ -62,8 +62,8 @@ func (c *Calls) awaitResult(ctx context.Context, q query.ResultQuery) (*waystati
 	return namedResult(x, spelling, q.Group), nil
 }
 
-// awaitIn resolves a repository's name, and waits for something in that repository. A drain of the node ends the
-// wait, and the caller continues on another node.
+// awaitIn resolves a repository's name, and calls the wait function with the result. A drain of the node cancels the wait,
+// so that the client continues on another node.
 func awaitIn[T any](ctx context.Context, c *Calls, spelling string, wait func(ctx context.Context, repo string) (T, error)) (x T, err error) {
 	waitCtx, done := c.untilDrain(ctx)
 	defer done()
@@ -118,8 +118,8 @@ func (c *Calls) Call(ctx context.Context, q *waystationv1.CallRequest) (*waystat
 	return c.CallFrame(ctx, frame, q, release)
 }
 
-// CallFrame publishes a frame's single packet and waits for its result, as q says. It ignores q's packet, and calls
-// release once the frame is no longer needed.
+// CallFrame publishes the only packet in a frame, and waits for its result. It uses the options in q, but ignores q's
+// packet. It calls release once the frame is no longer needed.
 func (c *Calls) CallFrame(ctx context.Context, frame []byte, q *waystationv1.CallRequest, release func()) (*waystationv1.CallResponse, error) {
 	release = sync.OnceFunc(release)
 	defer release()
@@ -134,9 +134,9 @@ func (c *Calls) CallFrame(ctx context.Context, frame []byte, q *waystationv1.Cal
 	}
 	publishCtx, waitCtx := ctx, ctx
 	if q.GetCancelOnDisconnect() {
-		publishCtx = context.WithoutCancel(ctx) // the cancel needs the receipt
+		publishCtx = context.WithoutCancel(ctx) // finish the publish even after a disconnect, because cancelling the packet needs its receipt
 		var stop context.CancelFunc
-		waitCtx, stop = context.WithCancel(publishCtx) // no deadline, or another node could end the wait before ctx ends
+		waitCtx, stop = context.WithCancel(publishCtx) // drop the deadline, so that another node cannot time out before ctx ends
 		defer stop()
 		defer context.AfterFunc(ctx, stop)()
 	}
@@ -158,8 +158,8 @@ func (c *Calls) CallFrame(ctx context.Context, frame []byte, q *waystationv1.Cal
 	return &waystationv1.CallResponse{Receipt: receipt, Result: x}, nil
 }
 
-// cancelAbandoned cancels the packet of a call whose caller has left. It acts as the node, because the caller's key
-// may lack the permission admin.
+// cancelAbandoned cancels the packet of a call whose client has disconnected. It uses the node's own permissions, because
+// the client's key may lack the admin permission.
 func (c *Calls) cancelAbandoned(ctx context.Context, r *waystationv1.Receipt, group string) {
 	ctx, cancel := context.WithTimeout(access.NewContext(context.WithoutCancel(ctx), nil), maxCancelWait)
 	defer cancel()

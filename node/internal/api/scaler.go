@@ -112,7 +112,7 @@ func (g *GRPC) receiveScalerRequest(stream grpc.ServerStream) ([]byte, error) {
 
 func (g *GRPC) measure(ctx context.Context, t trigger, onlyActive bool) (*peerv1.GroupDemand, error) {
 	d, err := g.calls.demand.Measure(ctx, t.group(), onlyActive)
-	if ahead, _ := t.forecast(); err == nil && ahead > 0 { // the trigger was checked
+	if ahead, _ := t.forecast(); err == nil && ahead > 0 { // t.forecast cannot fail, because the trigger was already validated
 		var expected uint64
 		expected, err = g.calls.demand.Expect(ctx, t.group(), ahead)
 		d = &peerv1.GroupDemand{Repositories: max(d.Repositories, expected), Active: d.Active || expected > 0}

@@ -29,7 +29,7 @@ const (
 // maxTriggerConcurrency is far above any real worker's, and keeps KEDA's arithmetic in thousandths exact.
 const maxTriggerConcurrency = 1_000_000
 
-// maxTriggerForecast is how far the forecast reaches.
+// maxTriggerForecast is the longest forecast period that a trigger may request.
 const maxTriggerForecast = 10 * time.Minute
 
 // trigger is the metadata of a ScaledObject's trigger. It may contain a key: never log or quote it.

@@ -36,15 +36,15 @@ type Unimplemented struct {
 	waystationv1.UnimplementedWaystationServer
 }
 
-// SetManagement adds the calls with which operators manage queues: m serves every call that Calls has no method
-// for, in the namespace of the call's context. demand is for KEDA's scaler, and may be nil. SetManagement must be
-// called before the first call.
+// SetManagement adds the management calls. m serves every call for which Calls has no method, in the namespace of the
+// call's context. The DemandMeter serves KEDA's scaler, and may be nil. SetManagement must be called before the first API
+// call.
 func (c *Calls) SetManagement(m waystationv1.WaystationServer, demand DemandMeter) {
 	c.management, c.demand, c.service = m, demand, managedService{c, managementCalls{m}}
 }
 
-// Invoke serves a call with one request and one response, for an admitted caller. read fills in the request.
-// Invoke tells the audit about the request and the outcome.
+// Invoke serves a unary call for an admitted caller. The read function must fill in the request. Invoke records the
+// request and its outcome for the audit.
 func (c *Calls) Invoke(ctx context.Context, call *apispec.Call, read func(request proto.Message) error) (proto.Message, error) {
 	result, err := c.handlers[call.Name](c.service, ctx, func(into any) error {
 		request, _ := into.(proto.Message)

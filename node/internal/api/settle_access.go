@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// admitSettlements checks the settlements that publish next packets. It returns the admitted settlements in
-// their order, and the replies to the others, indexed as in list. It waits briefly for the caller's rate.
+// admitSettlements checks the settlements that publish next packets. It returns the admitted settlements in order, and a
+// reply for each refused settlement with its index in the input. It may wait briefly for the caller's rate limit.
 func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement) (admitted []delivery.Settlement, refused []delivery.SettleReply) {
 	first := 0
 	for first < len(list) && len(list[first].Next) == 0 {
@@ -33,7 +33,7 @@ func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement
 	return admitted, refused
 }
 
-// admitNext treats a settlement's next packets like a request that publishes them.
+// admitNext applies the permission checks and rate limits of publishing to a settlement's next packets.
 func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline time.Time) error {
 	if len(x.Next) == 0 {
 		return nil
@@ -57,14 +57,14 @@ func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline 
 	return c.awaitRate(ctx, caller, len(x.Next), bytes, bytes, time.Until(deadline), nil)
 }
 
-// settleAdmitted is like Delivery.Settle for the settlements that the caller may make.
+// settleAdmitted passes the admitted settlements to Delivery.Settle, and refuses the other settlements.
 func (c *Calls) settleAdmitted(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
 	admitted, refused := c.admitSettlements(ctx, list)
 	replies, err := c.delivery.Settle(ctx, group, admitted)
 	if err != nil {
 		return nil, err
 	}
-	for _, x := range refused { // in ascending order, so that all earlier replies are already in place
+	for _, x := range refused { // the indexes ascend, so all earlier replies are already in place
 		replies = slices.Insert(replies, x.Index, x)
 	}
 	return replies, nil

@@ -18,7 +18,7 @@ func settlementsOf(list []*waystationv1.Settlement) []delivery.Settlement {
 	return out
 }
 
-// SettlementOf converts a settlement. The result shares the bytes of s.Result, and its next packets.
+// SettlementOf converts a settlement from protobuf. It does not copy the result's bytes or the next packets.
 func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 	x := delivery.Settlement{
 		Repo: s.GetRepoId(), Seq: repository.Seq(s.GetSequence()), Token: repository.Token(s.GetLeaseToken()),
@@ -30,7 +30,7 @@ func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 		x.Unstarted = !s.GetStarted() && (s.Started != nil || x.Outcome == delivery.OutcomeRelease)
 	}
 	if x.HoldGroup && x.Outcome == delivery.OutcomeRetry {
-		x.Uncharged = true // a leader that cannot hold the group must still not charge the attempt
+		x.Uncharged = true // the attempt must not count, even if the leader does not support group holds
 	}
 	return x
 }

@@ -2,8 +2,8 @@ package api
 
 import "sync"
 
-// TeamShare limits one namespace with limits, or one address without a key, to a quarter of a node's buffers. Otherwise
-// its slow requests could fill the buffers without exceeding any limit.
+// TeamShare is the divisor that gives one owner a quarter of a node's buffers. An owner is a namespace with limits, or an
+// address without a key. Without this cap, one owner's slow requests could fill the buffers without exceeding any limit.
 const TeamShare = 4
 
 // Shares counts how much of one resource each owner holds. The zero value is ready for use.
@@ -27,7 +27,7 @@ func (s *Shares[Owner]) Take(owner Owner, n, own, limit int64) bool {
 	return true
 }
 
-// Release subtracts n from what owner holds.
+// Release subtracts n from the owner's total.
 func (s *Shares[Owner]) Release(owner Owner, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

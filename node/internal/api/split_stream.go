@@ -20,22 +20,22 @@ import (
 //
 //  1. The worker's first request opens the stream. ServeWork gives it an id, lists it in Streams, and runs the same
 //     workStream as gRPC does. The responses go into the body of that request's answer.
-//  2. Each further message is a request of its own, which names the id. The id begins with the node's, so any node
-//     can forward the message. Streams.Send hands it to the stream's read loop, and returns once that has taken it.
+//  2. Each further message is a separate request with that id. The id begins with the node's id, so any node
+//     can forward the message. Streams.Send blocks until the stream's read loop has received the message.
 //     Nothing is queued, so a stream that has too many unread answers blocks its sender, as flow control would.
 //     Only one waiting message is decoded, because a decoded message can be a hundred times as large as its body.
 
 const (
-	// splitKeepAlive is how often a split stream sends an empty response. Clients rely on one every 5 s.
+	// splitKeepAlive is how often a split stream sends an empty response. Clients expect a response at least every 5 s.
 	splitKeepAlive = 3 * time.Second
-	// maxSendWait limits how long a message waits for its stream, and so holds memory that all requests share. It is
-	// shorter than the timeout of a forwarded call.
+	// maxSendWait limits how long a message waits for its stream, because a waiting message holds memory that all requests
+	// share. It is shorter than the timeout of a forwarded call.
 	maxSendWait = 8 * time.Second
 )
 
 var errStreamBlocked = Unavailable("the stream has too many requests whose answers are open or unread, and did not take this one: open a new stream with the same worker, and resend the unanswered settlements", 100*time.Millisecond)
 
-// errStreamEnded is also the answer to a caller that did not open the stream.
+// errStreamEnded refuses a message for a stream that does not exist, or that a different caller has opened.
 var errStreamEnded = &refuse.Refusal{
 	Code: refuse.CodeNotFound, Field: "stream",
 	Message: "has ended, or was opened with another key or namespace: open a new stream with the same worker, and resend the unanswered settlements",
@@ -61,12 +61,12 @@ type Streams struct {
 	open map[string]*splitStream
 }
 
-// NewStreams returns the list of the node with this id. forward is nil if there are no other nodes.
+// NewStreams returns an empty stream list for the node with the given id. The forwarder is nil if there are no other nodes.
 func NewStreams(node string, forward StreamForwarder) *Streams {
 	return &Streams{node: node, forward: forward, open: map[string]*splitStream{}}
 }
 
-// SetStreams sets the list that the peer port shares. It must be called before the first call.
+// SetStreams sets the stream list, so that the client port and the peer port can share one list. It must be called before the first API call.
 func (c *Calls) SetStreams(s *Streams) { c.streams = s }
 
 // Streams returns the list of the split streams.
@@ -80,7 +80,7 @@ func (c *Calls) ServeWork(ctx context.Context, first *waystationv1.WorkRequest, 
 	defer cancel()
 	s := &splitStream{ctx: ctx, out: out, owner: ownerOf(ctx), turn: make(chan struct{}, 1), requests: make(chan *waystationv1.WorkRequest)}
 	s.reading, s.stopReading = context.WithCancel(ctx)
-	id := c.streams.add(s) // first, so that a drain either sees the stream or refuses it
+	id := c.streams.add(s) // register before the drain check, so that a concurrent drain cannot miss the stream
 	defer c.streams.remove(id)
 	if err := c.checkNotDraining(); err != nil {
 		return err
@@ -116,8 +116,8 @@ func (t *Streams) Len() int {
 	return len(t.open)
 }
 
-// Send passes a worker's message to its stream on any node. It blocks until the stream has taken it, for maxSendWait
-// at most.
+// Send passes a worker's message to its stream, which may be on another node. It blocks until the stream has received the
+// message, for at most maxSendWait.
 func (t *Streams) Send(ctx context.Context, q *peerv1.SendToStreamRequest) error {
 	if node, _, ok := strings.Cut(q.GetStream(), "."); ok && node != t.node && t.forward != nil {
 		return t.forward(ctx, node, q)
@@ -181,9 +181,9 @@ type splitStream struct {
 	ctx         context.Context
 	out         ResponseSender
 	owner       streamOwner
-	turn        chan struct{}                  // held by the sender of the next request
-	requests    chan *waystationv1.WorkRequest // nil is the half-close
-	reading     context.Context                // ends when no more requests are taken
+	turn        chan struct{}                  // a lock, held by the goroutine that sends the next request
+	requests    chan *waystationv1.WorkRequest // a nil request means that the worker has closed its side
+	reading     context.Context                // canceled when the stream stops accepting requests
 	stopReading context.CancelFunc
 }
 

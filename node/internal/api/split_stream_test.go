@@ -25,7 +25,7 @@ func (*discardingSender) Send(any) error                           { return nil 
 func TestBlockedSplitStreamDecodesOneMessageAndRefusesItLater(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		session, out := &loggedSession{fakeSession: newFakeSession()}, new(discardingSender)
-		session.onSettle = func([]delivery.Settlement, func([]delivery.SettleReply)) {} // the window fills
+		session.onSettle = func([]delivery.Settlement, func([]delivery.SettleReply)) {} // never answer, so that the stream's window fills
 		calls := NewCalls(nil, oneSession{session: session}, nil, NewHealth(nil), wire.DefaultLimits())
 		var running sync.WaitGroup
 		ctx, cancel := context.WithCancel(t.Context())
@@ -41,7 +41,7 @@ func TestBlockedSplitStreamDecodesOneMessageAndRefusesItLater(t *testing.T) {
 			settlements.Settlements = append(settlements.Settlements, &waystationv1.Settlement{})
 		}
 		request := testkit.Must(proto.Marshal(settlements))
-		for range maxUnansweredRequests/1024 + 1 { // the read loop holds the last one
+		for range maxUnansweredRequests/1024 + 1 { // fill the window, and send one more request, which blocks the read loop
 			testkit.NoError(t, send(request))
 		}
 

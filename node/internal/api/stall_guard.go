@@ -16,9 +16,9 @@ import (
 // silent if it has sent nothing between two checks.
 const stallChecksPerLease = 8
 
-// stallGuard wraps the session of a worker that has set WorkOpen.stall_ms or heartbeat_ms, and acts on its silence.
-// With stall_ms, a handler may block the whole process, so the guard renews the leases that are half over while the
-// worker may be busy (see liveness). It runs on a timer, because the stream's sender blocks if the worker does not read.
+// stallGuard wraps a worker's session, and reacts when the worker falls silent. It is used if the worker has set WorkOpen.stall_ms or
+// heartbeat_ms. With stall_ms, a handler may block the worker's whole process, so the guard renews half-expired leases while the
+// worker may be busy (see liveness). The guard runs on a timer, because the stream's sender blocks if the worker does not read.
 //
 // A silent worker gets no new leases until its next request. Otherwise a frozen worker would get its expired packets
 // again, and use up their attempts. The worker keeps its read-ahead packets, because the node cannot know which packets
@@ -26,7 +26,7 @@ const stallChecksPerLease = 8
 type stallGuard struct {
 	Session
 	ctx       context.Context // the stream's context; the sender may still be blocked after it ends
-	pinged    bool            // the transport closes the connection of a frozen worker
+	pinged    bool            // true if the transport sends pings, and so closes a frozen worker's connection itself
 	inVariant bool
 
 	creditMu  sync.Mutex // orders calls of Session.SetCredit; taken before mu
@@ -36,9 +36,9 @@ type stallGuard struct {
 
 	mu     sync.Mutex
 	worker liveness
-	leases map[string]guardedLease // by repository, which has one lease at a time
+	leases map[string]guardedLease // keyed by repository, because a repository has only one lease at a time
 	timer  *time.Timer
-	period time.Duration // of the timer
+	period time.Duration // the time between two checks
 	closed bool
 }
 
@@ -48,7 +48,7 @@ type guardedLease struct {
 	last    repository.Seq // the last packet that was delivered
 	length  time.Duration
 	expires time.Time
-	known   time.Time // the lease's delivery, or its last renewal by the worker
+	known   time.Time // when the lease was delivered, or last renewed by the worker
 }
 
 func newStallGuard(ctx context.Context, s Session, cfg *delivery.SessionConfig, limit time.Duration, pinged bool) *stallGuard {
@@ -88,7 +88,7 @@ func (g *stallGuard) notePulse() {
 	}
 }
 
-// noteRequest records that the worker has sent a request, and reports whether it needs a new stream. g may be nil.
+// noteRequest records that the worker has sent a request, and reports whether the worker must open a new stream. g may be nil.
 func (g *stallGuard) noteRequest() (withdrawn bool) {
 	if g == nil {
 		return false
@@ -137,13 +137,13 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 	return dst
 }
 
-// localExpiry converts a lease's expiry to local time, because it may come from another node's clock. In doubt it returns an earlier time.
+// localExpiry converts a lease's expiry, which may come from another node's clock, to local time. It prefers a time that is too early.
 func localExpiry(expiresMs int64, length time.Duration, now time.Time) time.Time {
 	return now.Add(min(max(time.UnixMilli(expiresMs).Sub(now), 0), length))
 }
 
-// Settle implements Session. A settlement takes effect only after the earlier ones of its lease, so its answer
-// shows whether the lease is finished. Any outcome but done ends a lease early.
+// Settle implements Session. The reply to a settlement shows whether the lease is finished, because a lease's settlements
+// take effect in order. Every outcome except "done" ends a lease early.
 func (g *stallGuard) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	type request struct {
 		token repository.Token
@@ -227,7 +227,7 @@ func (g *stallGuard) check() {
 	due, state := g.takeDue(now)
 	if state != responsive && !g.paused {
 		g.paused = true
-		g.Session.SetCredit(1) // the worker's packets already use this credit, even after their leases expire
+		g.Session.SetCredit(1) // this stops deliveries, because the worker's packets use up the credit even after their leases expire
 	}
 	// Credit cannot be 0, so an idle worker would still get one packet unless its session is drained. A variant's
 	// worker must get that packet, because the lease's expiry moves the variant's repositories to the stable workers.
@@ -260,7 +260,7 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 			lapsed = lapsed || min(unheard, unmentioned) >= l.length
 		}
 		switch {
-		case left < -l.length && unmentioned > w.limit: // not sooner: a new leader restarts a lease
+		case left < -l.length && unmentioned > w.limit: // an expired lease is kept this long, because a new leader may restart the lease
 			delete(g.leases, repo)
 		case !mayBeBusy || left > l.length/2 || silence < interval:
 		case min(silence, unmentioned) > w.limit:
@@ -276,7 +276,7 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 
 // Close implements Session. The leases then expire, unless the worker opens another stream.
 func (g *stallGuard) Close() {
-	g.creditMu.Lock() // waits for a check
+	g.creditMu.Lock() // waits until a running check has finished
 	g.mu.Lock()
 	g.closed = true
 	g.timer.Stop()

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// stallingWorker has a limit of a minute, and holds packets 1 and 2 under a lease of 8 s.
+// stallingWorker returns a worker with a stall limit of one minute. The worker holds packets 1 and 2 under a lease of 8 s.
 func stallingWorker(t *testing.T) *pipedWorker {
 	w := newPipedWorker(t, `{"open":{"group":"g","large_messages":true,"credit":7,"stall_ms":60000}}`)
 	w.deliverLease()

@@ -16,8 +16,8 @@ type Window struct {
 	// Wake wakes the sender. Its capacity is 1.
 	Wake chan struct{}
 
-	ctx       context.Context // of the stream
-	limit     int             // of unanswered and unsent together
+	ctx       context.Context // the stream's context
+	limit     int             // the maximum of unanswered + unsent
 	unread    *unreadAnswers  // shared by all clients' streams; nil if the node's limit does not apply
 	roomFreed chan struct{}   // wakes Reserve; capacity 1
 
@@ -33,7 +33,7 @@ func NewWindow(ctx context.Context, limit int) *Window {
 	return &Window{ctx: ctx, limit: limit, Wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1)}
 }
 
-// newWindow is like NewWindow for a stream whose unsent answers also count for the node's limit.
+// newWindow is like NewWindow, but the stream's unsent answers also count against the node-wide limit.
 func (c *Calls) newWindow(ctx context.Context, limit int) *Window {
 	w := NewWindow(ctx, limit)
 	w.unread = &c.unread
@@ -70,7 +70,7 @@ func (w *Window) AnsweredAndUnlock(n int) {
 	cadence.Wake(w.Wake)
 }
 
-// Sent frees the room of n requests whose answers were sent.
+// Sent records that n answers were sent, which makes room for n more requests.
 func (w *Window) Sent(n int) {
 	if n == 0 {
 		return
@@ -97,7 +97,7 @@ func (w *Window) State() (idle, readerDone bool, cause error) {
 	return w.unanswered+w.unsent == 0, w.readerDone, w.readErr
 }
 
-// close takes the unsent answers out of the node's count, once the sender has returned.
+// close subtracts the stream's unsent answers from the node-wide count. It is called after the sender has returned.
 func (w *Window) close() {
 	w.Lock()
 	w.closed = true

@@ -56,17 +56,17 @@ func (s grpcWork) receive() (*waystationv1.WorkRequest, error) {
 type workStream struct {
 	calls            *Calls
 	stream           workTransport
-	keepAlive        <-chan time.Time // causes an empty response; nil if the transport has pings
+	keepAlive        <-chan time.Time // each tick sends an empty response; nil if the transport has its own pings
 	session          Session
 	probe            *sizeProbe  // wraps the session; nil if the worker receives large messages
 	guard            *stallGuard // wraps the session; nil unless WorkOpen has stall_ms or heartbeat_ms
 	group            string
 	worker           string
-	hidesStarts      bool                  // see delivery.SessionConfig
-	drain            *delivery.WorkerDrain // not embedded: the list of workers outlives the stream
+	hidesStarts      bool                  // true if the worker does not report which packets it has started
+	drain            *delivery.WorkerDrain // a pointer, because the node's worker list keeps this value after the stream ends
 	lastMessageLarge bool                  // the last message exceeded a default client's limit; used only by sendLoop
 
-	*Window                                        // its lock guards the fields below
+	*Window                                        // the Window's mutex guards the fields below
 	settlements   []*waystationv1.SettlementResult // answers to send
 	renewals      []*waystationv1.RenewResult      // answers to send
 	returned      uint32                           // returned leases not yet confirmed to the worker
@@ -136,7 +136,7 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 		session = w.probe
 	}
 	if cfg.Description.Liveness != nil {
-		w.Lock() // onRevoked may already run
+		w.Lock() // lock, because onRevoked may already be running
 		w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, w.keepAlive == nil)
 		w.Unlock()
 		session = w.guard
@@ -327,7 +327,7 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	if !w.Reserve(len(req.GetSettlements()) + len(req.GetRenewals())) {
 		return io.EOF
 	}
-	if req.GetDrain() { // before the settlements, because they would free credit for more packets
+	if req.GetDrain() { // handle the drain first, because the settlements would free credit for more packets
 		w.drain.Record(time.Duration(req.GetBreakerOpenMs()) * time.Millisecond)
 		w.Lock()
 		w.workerDrained = true

@@ -97,7 +97,7 @@ func (e *Entry) load(ctx context.Context, s Store) (err error) {
 	return err
 }
 
-// mayHaveFiles reports false for the folder of a deleted backup, which some services go on listing.
+// mayHaveFiles reports whether the backup's folder may still contain files. Some services keep listing the empty folder of a deleted backup.
 func (e *Entry) mayHaveFiles(ctx context.Context, s Store) bool {
 	files, err := s.files(ctx, e.Name)
 	return err != nil || slices.ContainsFunc(files, isBackupFile)

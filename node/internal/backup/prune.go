@@ -94,8 +94,8 @@ func (l location) delete(ctx context.Context) error {
 		return err
 	}
 	files = slices.DeleteFunc(files, func(name string) bool { return !isBackupFile(name) })
-	// A bucket with versioning may go on listing a deleted backup's folder, and would add a delete
-	// marker for the manifest in every run.
+	// Skip an empty folder, because a bucket with versioning may keep listing a deleted backup. Deleting the manifest again
+	// would add another delete marker in every run.
 	if len(files) > 0 {
 		files = slices.Concat([]string{manifestName}, files, []string{manifestName})
 	}

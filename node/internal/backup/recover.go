@@ -41,7 +41,7 @@ func Recover(dirs []string, empty []uint, retention time.Duration, logger *slog.
 	return withSurvivors(dirs, logger, func(all survivingFolders) (*Plan, error) { return all.recover(empty, retention, logger) })
 }
 
-// withSurvivors calls f while the folders are open.
+// withSurvivors opens the surviving data folders, calls f, and closes the folders.
 func withSurvivors(dirs []string, logger *slog.Logger, f func(survivingFolders) (*Plan, error)) (p *Plan, err error) {
 	all, err := openSurvivors(dirs, logger)
 	if err == nil {

@@ -19,8 +19,8 @@ import (
 //go:embed dist
 var dist embed.FS
 
-// policy allows only the console's own files and calls. Trusted Types without a policy make the browser refuse
-// every text that a script would insert as markup.
+// policy is the Content-Security-Policy. It allows only the console's own files and API calls. Its Trusted Types rules
+// make the browser refuse any string that a script inserts as HTML.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
 	"form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -48,11 +48,11 @@ type File struct {
 
 func newFile(name string) *File {
 	f := &File{contentType: contentType(name), cacheControl: "no-cache"}
-	if strings.HasPrefix(name, "dist/assets/") { // their names have a hash of their content
+	if strings.HasPrefix(name, "dist/assets/") { // assets can be cached forever, because their names contain a content hash
 		f.cacheControl = "public, max-age=31536000, immutable"
 	}
 	f.plain = func() []byte {
-		data, _ := dist.ReadFile(name) // the name is from dist
+		data, _ := dist.ReadFile(name) // cannot fail, because the name comes from listing dist
 		return data
 	}
 	f.gzipped = sync.OnceValue(func() []byte { return compress(f.plain()) })

@@ -34,7 +34,7 @@ func TestEveryFileHasItsTypeAndThePolicy(t *testing.T) {
 	}
 }
 
-// A link that is absolute, or that names a file outside the binary, would break behind a prefix or without a network.
+// An absolute link would break behind a proxy with a path prefix. A link to an external file would break without internet access.
 func TestPageLinksOnlyToEmbeddedFiles(t *testing.T) {
 	files := console.Embedded()
 	links := regexp.MustCompile(`(?:src|href)="(?:\./)?([^"]*)"`).FindAllStringSubmatch(get(files["/"], "").Body.String(), -1)

@@ -30,7 +30,7 @@ func (h *Handler) serveAdmitted(w http.ResponseWriter, r *http.Request, m *pathE
 	}
 	ctx := r.Context()
 	defer func() { err = api.Finish(ctx, caller, rule, err) }()
-	defer releaseVerified(r) // before finish, which may block
+	defer releaseVerified(r) // frees the body's memory before api.Finish runs, because api.Finish may block
 	isWebhook := m.isWebhook && r.Method == http.MethodPost
 	if isWebhook && caller != nil {
 		caller.WaitUntil(time.Now().Add(h.answerWithin(r.Header) - minOfferTime))
@@ -50,7 +50,7 @@ func (h *Handler) serveAdmitted(w http.ResponseWriter, r *http.Request, m *pathE
 	if p.query, err = h.checkRequest(w, r, e); err != nil {
 		return err
 	}
-	if r.Method == http.MethodGet && !m.alwaysServed && !rule.Is(access.NoNamespace) { // an empty list would not show its namespace
+	if r.Method == http.MethodGet && !m.alwaysServed && !rule.Is(access.NoNamespace) { // name the namespace, because an empty list does not show it
 		w.Header().Set(namespace.Header, namespace.FromContext(r.Context()).Name)
 	}
 	err = e.handle(w, r, p)

@@ -67,7 +67,7 @@ func filled[T any](ctx context.Context, b *scriptBackend, name string, args ...a
 	default:
 		b.fill(reflect.ValueOf(&x).Elem(), name, 0)
 	}
-	switch x := any(x).(type) { // only ListGroups counts
+	switch x := any(x).(type) { // remove the groups' counts, because only ListGroups returns them
 	case *waystationv1.Group:
 		withoutCounts(x)
 	case []*waystationv1.Group:
@@ -186,7 +186,7 @@ func (b *scriptBackend) Groups(context.Context) ([]*waystationv1.Group, error) {
 }
 
 func (b *scriptBackend) ReadPackets(ctx context.Context, repo string, from repository.Seq, limit uint32) ([]query.StoredPacket, repository.Seq, error) {
-	if repo == "empty" { // see reserveResponses
+	if repo == "empty" { // reserveResponses uses this repository to get a minimal response
 		return nil, 9, nil
 	}
 	x, err := filled[[]query.StoredPacket](ctx, b, "ReadPackets", repo, from, limit)
@@ -230,7 +230,7 @@ func (b *scriptBackend) Unpark(ctx context.Context, repo string) (bool, error) {
 }
 
 func (b *scriptBackend) Resolve(ctx context.Context, repo string) (string, error) {
-	if repo != "spelling" { // reads resolve their names too
+	if repo != "spelling" { // other names pass through unchanged, because every read also calls Resolve
 		return repo, nil
 	}
 	return filled[string](ctx, b, "Resolve", repo)
@@ -271,7 +271,7 @@ func (b *scriptBackend) Result(ctx context.Context, q query.ResultQuery) (*wayst
 	return x, err
 }
 
-// ReadOutput always has the outcome, so that a stream ends.
+// ReadOutput always returns the packet's outcome, so that an output stream ends.
 func (b *scriptBackend) ReadOutput(ctx context.Context, q query.OutputQuery) (*waystationv1.ReadOutputResponse, error) {
 	x, err := filled[*waystationv1.ReadOutputResponse](ctx, b, "ReadOutput", q)
 	if x != nil && x.Outcome == nil {

@@ -50,7 +50,7 @@ func (h *Handler) readBody(w http.ResponseWriter, r *http.Request, limit int64, 
 	return body, release, nil
 }
 
-// readReserved is like readBody for a body whose memory is accounted for. buffer is as in readWithDeadlines.
+// readReserved is like readBody, for a body whose memory is already reserved. The buffer is nil, or an empty slice to fill.
 func (h *Handler) readReserved(w http.ResponseWriter, r *http.Request, buffer []byte, limit int64, field string) ([]byte, error) {
 	body, err := h.readWithDeadlines(w, r, buffer, limit)
 	if int64(len(body)) > limit {
@@ -62,7 +62,7 @@ func (h *Handler) readReserved(w http.ResponseWriter, r *http.Request, buffer []
 	return body, access.FromContext(r.Context()).Err()
 }
 
-// reserveBody waits for memory if the caller has a deadline.
+// reserveBody reserves memory for a request body. It waits for free memory only if the caller has a deadline.
 func (h *Handler) reserveBody(caller *access.Caller, size int64) (release func(), err error) {
 	return h.reserveBodyUntil(caller, size, caller.Deadline())
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// serveCall serves a route as waystation.proto describes it. The other handlers in this file are the exceptions.
+// serveCall is the generic handler for the routes in waystation.proto. The other handlers in this file serve routes that need special code.
 func (h *Handler) serveCall(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	request, response, err := h.invoke(w, r, p)
 	if err == nil {
@@ -30,7 +30,7 @@ func (h *Handler) invoke(w http.ResponseWriter, r *http.Request, p requestParams
 	return request, response, err
 }
 
-// writeResponse responds with a call's response. request may be nil if the response repeats no part of it.
+// writeResponse writes a call's response. The request may be nil if the response repeats none of the request's fields.
 func (h *Handler) writeResponse(w http.ResponseWriter, request, response proto.Message) {
 	status := http.StatusOK
 	if isUnfinished(response) {
@@ -110,7 +110,7 @@ func (h *Handler) cancel(w http.ResponseWriter, r *http.Request, p requestParams
 	}
 	refusal := errTooLate
 	if p.query.Has("group") {
-		if refusal = errTooLateInGroup; p.query.Get("group") == "" { // probably a script's unset variable
+		if refusal = errTooLateInGroup; p.query.Get("group") == "" { // an empty value probably comes from an unset variable in a script
 			return refuse.Invalid("group", "is empty: name a group, or leave the parameter out to cancel the packet in all groups")
 		}
 	}
@@ -175,7 +175,7 @@ func (h *Handler) readDeadLetterSelection(w http.ResponseWriter, r *http.Request
 	if err := h.readJSONRequest(w, r, func(in *jsonReader) { in.deadLetterSelection(q) }); err != nil {
 		return nil, err
 	}
-	control := http.NewResponseController(w) // its calls fail only if the writer has no deadlines
+	control := http.NewResponseController(w) // errors are ignored below, because they only mean that w does not support deadlines
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Time{})
 	return q, nil

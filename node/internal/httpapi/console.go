@@ -38,7 +38,7 @@ func (h *Handler) serveConsoleFile(w http.ResponseWriter, r *http.Request, f *co
 	if overConnectionLimit(r.Context()) {
 		return errTooManyConnections
 	}
-	if conn := connOf(r); conn != nil && conn.Fault(false) != nil { // the page would ask for a key, and send it in the clear
+	if conn := connOf(r); conn != nil && conn.Fault(false) != nil { // without TLS, the page would send the user's key unencrypted
 		return &refuse.Refusal{Code: refuse.CodeUnauthenticated, Message: "this port requires TLS: open the console with https://"}
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeGracePeriod)) // fails only if the writer has no deadlines
@@ -46,7 +46,7 @@ func (h *Handler) serveConsoleFile(w http.ResponseWriter, r *http.Request, f *co
 	return nil
 }
 
-// connOf returns nil if the port has no edge.Listener.
+// connOf returns the request's connection, or nil if the port has no edge.Listener.
 func connOf(r *http.Request) *edge.Conn {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	return edge.Of(local)
@@ -65,9 +65,9 @@ func (h *Handler) sessionToken(r *http.Request) string {
 	return cookie.Value
 }
 
-// identifySession identifies a caller by its cookie. The first request of each page is for GetConsoleSession, so that
-// route deletes a cookie that is no longer valid. The cookie would otherwise keep the viewer out of a cluster that
-// requires no keys.
+// identifySession identifies a caller by its session cookie. An invalid cookie must be deleted, because it would lock the
+// user out even if the cluster requires no keys. The route GetConsoleSession deletes the cookie, because every page calls
+// that route first.
 func (h *Handler) identifySession(w http.ResponseWriter, r *http.Request, caller *access.Caller, route *apispec.Route, token string) error {
 	if err := h.origins.checkSame(r); err != nil {
 		return err
@@ -81,7 +81,7 @@ func (h *Handler) identifySession(w http.ResponseWriter, r *http.Request, caller
 
 func isRoute(route *apispec.Route, name string) bool { return route != nil && route.Name == name }
 
-// ifConsole returns handle, or a refusal if the console is turned off.
+// ifConsole returns the given handler. If the console is turned off, it returns a handler that refuses every request.
 func (h *Handler) ifConsole(handle httpHandler) httpHandler {
 	if h.cfg.Console == nil {
 		return func(http.ResponseWriter, *http.Request, requestParams) error { return errConsoleOff }

@@ -106,7 +106,7 @@ func TestConsoleSessionEnds(t *testing.T) {
 		testkit.Equal(t, "an ended session is deleted", strings.Contains(f.want(first, "GET /v1/session", 401, "").Get("Set-Cookie"), first.Name+deleted), true)
 		testkit.Equal(t, "signing out deletes", strings.Contains(f.want(second, "DELETE /v1/session", 204, "").Get("Set-Cookie"), first.Name+deleted), true)
 
-		f.want(second, publishRoute, 200, "") // a copy of the cookie
+		f.want(second, publishRoute, 200, "") // a copy of the cookie stays valid after signing out
 		f.revoke()
 		f.want(second, publishRoute, 401, "the key ada was revoked")
 	})
@@ -141,7 +141,7 @@ func TestChangedCookieIsRefused(t *testing.T) {
 	})
 }
 
-// Backups contain each key's hash. The test also pins the token's format, because two versions share it during an update.
+// A key's hash must not be enough to sign in, because backups contain the hash. The test also fixes the token's format for rolling updates.
 func TestHashAloneMakesNoSession(t *testing.T) {
 	withConsole(t, func(t *testing.T, f *consoleFixture) {
 		c, hash := f.signIn(), apikey.HashOf(f.key)

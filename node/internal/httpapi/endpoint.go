@@ -20,11 +20,11 @@ type httpHandler func(w http.ResponseWriter, r *http.Request, p requestParams) e
 type endpoint struct {
 	handle  httpHandler
 	query   []string // the allowed URL parameters
-	headers []string // the allowed Waystation- headers, unless it reads a packet
+	headers []string // the allowed Waystation-* headers; not used if the endpoint reads a packet
 	reads   requestParts
 	rule    *access.Rule
-	route   *apispec.Route // nil for the profiles
-	variant *endpoint      // has the same method and path, and is selected by a parameter's value
+	route   *apispec.Route // nil for the profiling endpoints
+	variant *endpoint      // a second endpoint with the same method and path, which a URL parameter selects
 }
 
 func newEndpoint(route *apispec.Route, rule *access.Rule, handle httpHandler) endpoint {
@@ -87,7 +87,7 @@ func (h *Handler) checkRequest(w http.ResponseWriter, r *http.Request, e *endpoi
 		}
 	}
 	if e.reads == readsQuery && r.ContentLength != 0 {
-		err = h.readJSON(w, r, maxIgnoredBodyBytes, true, func(in *jsonReader) { // it accepts {}
+		err = h.readJSON(w, r, maxIgnoredBodyBytes, true, func(in *jsonReader) { // an empty JSON object is accepted
 			in.object(func(string) { in.fail("is not read: this call takes no body; %s", e.parameterList()) })
 		})
 	}

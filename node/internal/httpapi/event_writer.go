@@ -30,12 +30,12 @@ func (h *Handler) interruptEventSource(w http.ResponseWriter, r *http.Request, e
 // eventWriter writes a response of server-sent events.
 type eventWriter struct {
 	w     http.ResponseWriter
-	grace time.Duration // how long the reader may take for writeChunkBytes
+	grace time.Duration // the write timeout for each chunk of writeChunkBytes
 
-	events     []byte // not yet written
-	begun      bool   // the status is written
+	events     []byte // the encoded events that are not yet written
+	begun      bool   // true once the HTTP status is written
 	wrote      time.Time
-	retryAfter time.Duration // of a refusal
+	retryAfter time.Duration // the retry delay of the refusal that interrupts the stream
 }
 
 // add adds an event. data must have no line break; compact JSON has none. If id is empty, the reader keeps its previous event id.
@@ -54,7 +54,7 @@ func (e *eventWriter) interrupt(err error, lastID string) {
 		lastID = ""
 	}
 	e.add("interrupted", lastID, apijson.Marshal(api.ErrorProto(refusal)))
-	_ = e.flush() // the stream ends anyway
+	_ = e.flush() // the error is ignored, because the stream ends anyway
 }
 
 func (e *eventWriter) begin() {
@@ -62,14 +62,14 @@ func (e *eventWriter) begin() {
 	e.begun = true
 }
 
-// beginStreaming writes the status of a response that may last for long.
+// beginStreaming writes the headers and the status of a long-lived response.
 func beginStreaming(w http.ResponseWriter, contentType string) {
 	header := w.Header()
 	header.Set("Content-Type", contentType)
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
-	header.Set("X-Accel-Buffering", "no")                          // nginx would otherwise collect the events
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the server's timeout would end the request
+	header.Set("X-Accel-Buffering", "no")                          // stops nginx from buffering the events
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // the server's read timeout would otherwise end the stream
 	w.WriteHeader(http.StatusOK)
 }
 

@@ -29,12 +29,12 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 // fixture is the HTTP interface over fakes. Its answers are checked against the OpenAPI file.
 type fixture struct {
 	relay   *apitest.Relay
-	backend *scriptBackend // serves all but publishing
+	backend *scriptBackend // serves all calls except publishing
 	health  *api.Health
 	quorum  error
 	calls   *api.Calls
 	http    *Handler
-	server  *httptest.Server // see dial
+	server  *httptest.Server // a real server, used by the method dial
 }
 
 func newFixture() *fixture {
@@ -59,14 +59,14 @@ func (f *fixture) setRelay(relay api.Relay) {
 	})
 }
 
-// setGate puts the interface behind a real gate, whose default namespace has these limits. It must be called in a bubble.
+// setGate adds a real access gate whose default namespace has the given limits. It must be called in a synctest bubble.
 func (f *fixture) setGate(t *testing.T, limits quota.Limits) *apitest.Gate {
 	gate := apitest.NewGate(t, limits)
 	f.http = New(f.calls, Config{Health: f.health, Gate: gate.Gate, Logger: f.http.cfg.Logger, BodyBytes: 32 << 20})
 	return gate
 }
 
-// hold begins a publish with a key, which stays in progress until its caller is finished.
+// hold admits a Publish call with the given key. The call stays in progress until the test finishes the returned Caller.
 func hold(t *testing.T, gate *apitest.Gate, key string) (context.Context, *access.Caller) {
 	caller := gate.NewCaller(access.NewRules()["Publish"], nil, nil)
 	testkit.NoError(t, caller.Identify(t.Context(), []string{"Bearer " + key}))
@@ -102,7 +102,7 @@ func (f *fixture) do(t testing.TB, method, path, body string, headers ...string)
 	return w.Code, w.Header(), w.Body.String()
 }
 
-// dial returns a connection to a real server, on which it has sent the start of a publish.
+// dial connects to a real server, sends the beginning of a publish request, and returns the connection.
 func (f *fixture) dial(t *testing.T, header, body string) net.Conn {
 	if f.server == nil {
 		f.server = httptest.NewServer(f.http)

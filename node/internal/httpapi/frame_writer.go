@@ -30,8 +30,8 @@ type frameWriter struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
 	buffers *codec.Pool
-	grace   time.Duration // how long the reader may take for frameChunkBytes
-	begun   bool          // the status is written
+	grace   time.Duration // the write timeout for each chunk of frameChunkBytes
+	begun   bool          // true once the HTTP status is written
 }
 
 // Begin implements api.ResponseSender.
@@ -42,7 +42,7 @@ func (f *frameWriter) Begin(id string, pulseInterval time.Duration) error {
 	f.w.Header().Set(headerPrefix+"Stream", id)
 	beginStreaming(f.w, "application/x-waystation-frames")
 	f.begun = true
-	return f.write(frameResponse, &codec.Raw{}) // some proxies hold the headers back until the body begins
+	return f.write(frameResponse, &codec.Raw{}) // send an empty frame, because some proxies delay the headers until the body begins
 }
 
 // Send implements api.ResponseSender.
@@ -58,7 +58,7 @@ func (f *frameWriter) Send(message any) error {
 
 // end writes the last frame. e is nil for a clean end.
 func (f *frameWriter) end(e *waystationv1.Error) {
-	_ = f.writeMessage(frameEnd, e) // the connection may be the reason for the end
+	_ = f.writeMessage(frameEnd, e) // the error is ignored, because the connection may already be broken
 }
 
 func (f *frameWriter) writeMessage(kind byte, m proto.Message) error {

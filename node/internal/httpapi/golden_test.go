@@ -35,7 +35,7 @@ func TestGolden(t *testing.T) {
 func goldenAnswers(t *testing.T, request *datadriven.TestData) (answers []string) {
 	for _, b := range []*scriptBackend{{}, {flip: true}, {depth: 9}, {depth: 2}, {depth: 1}} {
 		if b.depth == 1 && strings.HasPrefix(request.Input, "GET /v1/schedules/") {
-			continue // the backend answers with the schedule or with an error
+			continue // skip this case, because a real backend never returns a response without the schedule
 		}
 		code, body := runScript(t, request, b, false)
 		if answer := code + " " + strings.TrimSuffix(body, "\n"); !slices.Contains(answers, answer) {

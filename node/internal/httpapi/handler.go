@@ -30,11 +30,11 @@ type Config struct {
 	Listen  string       // the configured address; loopback enables browserGuard and the profiles
 	Metrics http.Handler // serves /metrics
 	Health  *api.Health
-	Gate    *access.Gate // as in api.Calls.SetGate; it also admits the calls of a starting node
+	Gate    *access.Gate // admits each call, even while the node is starting
 	Logger  *slog.Logger
 	// GroupMetrics returns the handler for the metrics of a group's remaining work, by its stored name.
 	GroupMetrics func(group string) http.Handler
-	// ToolWaits has this node's waiting calls at /mcp, and CancelToolCall ends one on all nodes. Set both or neither.
+	// ToolWaits lists the MCP tool calls that wait on this node. CancelToolCall cancels such a call on any node. Set both fields or neither.
 	ToolWaits      *ToolWaits
 	CancelToolCall func(context.Context, *peerv1.CancelToolCallRequest)
 	// BodyBytes limits the memory for all request bodies together.
@@ -43,11 +43,11 @@ type Config struct {
 	// addition to the built-in names.
 	WebhookSecrets []string
 
-	// Console has the console's files. Without them there are no console sessions either. It needs a Gate.
+	// Console holds the console's files, and requires Gate. If Console is nil, console sessions are disabled too.
 	Console console.Files
 	// Cluster and Node are the names that the console shows.
 	Cluster, Node string
-	// Advertise and TrustedOrigins are the node's settings. Like Listen, they name the pages that may act without a key.
+	// Advertise and TrustedOrigins are the node's settings. Together with Listen, they determine which web pages may make changes without a key.
 	Advertise      string
 	TrustedOrigins []string
 }
@@ -62,25 +62,25 @@ type Handler struct {
 	bodyBudget *api.ByteBudget
 	bodyShares api.Shares[namespace.ID]
 	bodyLine   waitLine                  // webhooks that wait for bodyBudget
-	paths      map[string]*pathEndpoints // with {} for each variable
+	paths      map[string]*pathEndpoints // keyed by path pattern, in which {} stands for a variable segment
 	profiles   *pathEndpoints            // nil unless the node listens on loopback
 	mcpServer  func() http.Handler       // built at its first use
 
-	// For webhooks until their signature is checked: see unverified.go.
+	// These fields limit the memory of webhooks whose signature is not checked yet (see unverified.go).
 	unverifiedBudget, wholeBudget     *api.ByteBudget
 	unverifiedShares, waitingWebhooks api.Shares[netip.Addr]
 	wholeShares                       api.Shares[webhookRoute]
 	unverifiedLine                    waitLine
 
 	secrets       *webhook.Secrets
-	offeredShares api.Shares[string] // see awaitOffer
+	offeredShares api.Shares[string] // the bytes of each repository's webhooks that are being offered to the relay
 	offerLine     waitLine
 
 	maxBodyPause, bodyGracePeriod, writeGracePeriod, webhookWait time.Duration
 }
 
-// New returns the HTTP interface of calls. calls is nil for a starting node, which serves only
-// health checks, metrics, profiles and the console's files.
+// New returns the HTTP interface for the given Calls. A starting node passes nil, and then serves only health checks,
+// metrics, profiles and the console's files.
 func New(calls *api.Calls, cfg Config) *Handler {
 	unverifiedBytes := max(cfg.BodyBytes/2, minUnverifiedBytes)
 	h := &Handler{
@@ -142,7 +142,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	if err := h.guard.checkHost(r); err != nil {
 		return err
 	}
-	if f := h.consoleFile(r); f != nil { // for any origin: a link on another site must open the page
+	if f := h.consoleFile(r); f != nil { // the origin is not checked, so that links from other sites can open the console
 		return h.serveConsoleFile(w, r, f)
 	}
 	return h.serveRoute(w, r)
@@ -204,7 +204,7 @@ func (h *Handler) logInternal(e *refuse.Refusal) {
 
 // writeMessage responds with m as JSON. It must be a handler's last use of w.
 func (h *Handler) writeMessage(w http.ResponseWriter, status int, options apijson.Options, m proto.Message) {
-	size := proto.Size(m) // names triple the size of small packets, and base64 adds a third to large ones
+	size := proto.Size(m) // JSON is about three times this size for small packets (field names), and a third larger for large packets (base64)
 	body := options.Append(make([]byte, 0, 256+min(3*size, size/3*4+64<<10)), m)
 	w.Header().Set("Content-Type", "application/json")
 	h.writeBody(w, status, append(body, '\n'))
@@ -215,7 +215,7 @@ func (h *Handler) writeJSON(w http.ResponseWriter, status int, v map[string]stri
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(v) // strings cannot fail
+	_ = enc.Encode(v) // encoding strings cannot fail
 	w.Header().Set("Content-Type", "application/json")
 	h.writeBody(w, status, body.Bytes())
 }

@@ -69,7 +69,7 @@ func TestForeignPagesAreRefused(t *testing.T) {
 		status  int
 	}{
 		{nil, 200},
-		{[]string{"Host", ""}, 200}, // a health check in HTTP/1.0
+		{[]string{"Host", ""}, 200}, // an HTTP/1.0 health check sends no Host header
 		{[]string{"Host", "localhost"}, 200},
 		{[]string{"Host", "localhost:" + port}, 200},
 		{[]string{"Host", "LOCALHOST.:80"}, 200},

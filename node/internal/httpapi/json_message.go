@@ -20,8 +20,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxListedValues limits a list in an administrative request. It is one more than a filter may have, so
-// that the check of the settings explains the limit.
+// maxListedValues limits the length of a list in an administrative request. It exceeds a filter's limit by one, so that a
+// list that is too long gets the more helpful error from the settings check.
 const maxListedValues = repository.MaxPatterns + 1
 
 // createParts creates the nested messages of m that every request has: inlined messages, and messages that the JSON always shows.
@@ -41,7 +41,7 @@ func ownerOf(m protoreflect.Message, k *apijson.Key) protoreflect.Message {
 	return m
 }
 
-// message reads an object with these keys into m. l limits the packets in it.
+// message reads a JSON object with the given keys into m. The limits apply to any packets in the object.
 func (r *jsonReader) message(m protoreflect.Message, keys []*apijson.Key, l *wire.Limits) {
 	ignoresNull := slices.ContainsFunc(keys, (*apijson.Key).IgnoresNull)
 	r.object(func(name string) {
@@ -70,7 +70,7 @@ func (r *jsonReader) extraKey(request proto.Message) {
 	}
 }
 
-// field reads the value of k into m, which declares it.
+// field reads the value of the key k into the matching field of m.
 func (r *jsonReader) field(m protoreflect.Message, k *apijson.Key, l *wire.Limits) {
 	s, isSetting := setting.Of(k.Field)
 	switch f := k.Field; {
@@ -99,7 +99,7 @@ func (r *jsonReader) field(m protoreflect.Message, k *apijson.Key, l *wire.Limit
 	}
 }
 
-// value reads a single value of the type of f. empty is a new value of that type.
+// value reads a single value of f's type. The third argument must be a new, empty value of that type.
 func (r *jsonReader) value(k *apijson.Key, f protoreflect.FieldDescriptor, empty protoreflect.Value, l *wire.Limits) protoreflect.Value {
 	switch format := k.Options.GetFormat(); {
 	case format == waystationv1.JsonField_PERCENT:
@@ -131,14 +131,14 @@ func (r *jsonReader) value(k *apijson.Key, f protoreflect.FieldDescriptor, empty
 	return empty
 }
 
-// rate reads a number, or a string such as "50/m" into f and its period.
+// rate reads a number or a string such as "50/m". It sets the field f and the matching period field.
 func (r *jsonReader) rate(m protoreflect.Message, f protoreflect.FieldDescriptor) {
 	text, padding := "0", ""
 	if r.peek() == '"' {
 		text = r.text()
 	} else if !r.null() {
 		if text = r.digits(); strings.Contains(text, ".") {
-			padding = "000" // the point of a JSON number never separates thousands
+			padding = "000" // the extra zeros stop SetRate from mistaking the decimal point for a thousands separator
 		}
 	}
 	if err := apijson.SetRate(m, f, text+padding); err != nil {
@@ -156,7 +156,7 @@ func (r *jsonReader) count(size int, parse func(string) (uint64, error)) uint64 
 	n, err := parse(text)
 	if errors.Is(err, apijson.ErrCount) || bits.Len64(n) > size {
 		r.offset = start
-		return r.number(size) // its error names the range
+		return r.number(size) // parse again, to get an error that states the allowed range
 	}
 	if err != nil {
 		r.fail("%.40q: %v", text, err)

@@ -85,14 +85,14 @@ func (r *jsonReader) fail(format string, args ...any) {
 	r.offset = len(r.data)
 }
 
-// failWith fails with the message of err, unless that is nil. The field is the current value.
+// failWith records err as the error of the current JSON value. It does nothing if err is nil.
 func (r *jsonReader) failWith(err error) {
 	if err != nil {
 		r.fail("%s", api.ErrorOf(err).Message)
 	}
 }
 
-// failAt is like the method fail, but blames a key of the object that was just read.
+// failAt is like the method fail, but reports the error for the given key of the object that was just read.
 func (r *jsonReader) failAt(key, message string) {
 	r.push(key)
 	r.fail("%s", message)

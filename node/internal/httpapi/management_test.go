@@ -6,7 +6,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// deliveryCalls are the calls that have the name of a method of api.Delivery. api.Calls serves them itself.
+// deliveryCalls lists the API calls whose names collide with methods of api.Delivery. api.Calls serves these calls itself.
 type deliveryCalls interface {
 	Pull(context.Context, *waystationv1.PullRequest) (*waystationv1.PullResponse, error)
 	Settle(context.Context, *waystationv1.SettleRequest) (*waystationv1.SettleResponse, error)

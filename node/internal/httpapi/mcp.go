@@ -38,8 +38,8 @@ import (
 
 const (
 	mcpPath = "/mcp"
-	// maxMCPBytes is far more than a model writes in one call. The SDK decodes a body several times, also into maps, so
-	// a body counts mcpCopies times against the budget, and may have only maxMCPTokens names, values and brackets.
+	// maxMCPBytes limits a request body, and is far more than a model writes in one call. The SDK decodes a body several times, so
+	// each body counts mcpCopies times against the memory budget. maxMCPTokens limits the number of JSON tokens in a body.
 	maxMCPBytes  = 1 << 20
 	mcpCopies    = 8
 	maxMCPTokens = 4096
@@ -53,7 +53,7 @@ func (h *Handler) newMCPServer() http.Handler {
 	server.AddReceivingMiddleware(h.superviseMCP)
 	return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
 		Stateless: true, JSONResponse: true, StreamKeepAlive: -1,
-		DisableLocalhostProtection: true, // browserGuard has that job, and lets a proxy on this machine reach a node that is not on loopback
+		DisableLocalhostProtection: true, // browserGuard does this check instead, and allows a local proxy if the node does not listen on loopback
 	})
 }
 
@@ -69,16 +69,16 @@ func (h *Handler) serveMCP(w http.ResponseWriter, r *http.Request, p requestPara
 	wanted, cancel := h.followCancellations(w, r, body)
 	defer cancel()
 	inner := r.Clone(context.WithValue(toolContext(r, p.namespaces), httpContextKey{}, wanted))
-	inner.Header.Set("Accept", "application/json, text/event-stream") // the SDK insists on both, though it answers in JSON
+	inner.Header.Set("Accept", "application/json, text/event-stream") // the SDK requires both types, although it answers in JSON
 	inner.Body = io.NopCloser(bytes.NewReader(body))
 	response := &bufferedResponse{header: http.Header{}}
 	h.mcpServer().ServeHTTP(response, inner)
 	if wanted.Err() != nil && r.Header.Get(mcpSessionHeader) != "" && !bytes.HasPrefix(response.body.Bytes(), []byte("[")) {
-		response = &bufferedResponse{status: http.StatusAccepted} // clients report the answer to a cancelled call as an error
+		response = &bufferedResponse{status: http.StatusAccepted} // send no answer, because clients report the answer to a cancelled call as an error
 	}
 	maps.Copy(w.Header(), response.header)
 	answer := response.body.Bytes()
-	if response.status >= http.StatusBadRequest { // it may quote the request
+	if response.status >= http.StatusBadRequest { // an error may quote a key from the request
 		answer = []byte(apikey.Redact(string(answer)))
 	}
 	h.writeBody(w, cmp.Or(response.status, http.StatusOK), answer)
@@ -118,7 +118,7 @@ func checkMCP(body []byte) error {
 	return nil
 }
 
-// httpContextKey is the key, in a tool's context, of a context that ends when the client disconnects or cancels the call.
+// httpContextKey is the key of a value in a tool's context. The value is a second context, which ends when the client disconnects or cancels the call.
 type httpContextKey struct{}
 
 // toolContext returns a context with the request's credentials and connection, as api.Local needs them.
@@ -145,14 +145,14 @@ func (h *Handler) superviseMCP(next mcp.MethodHandler) mcp.MethodHandler {
 		defer cancel()
 		ofRequest, _ := ctx.Value(httpContextKey{}).(context.Context)
 		defer context.AfterFunc(ofRequest, cancel)()
-		if ofRequest.Err() != nil { // AfterFunc does not wait for cancel
+		if ofRequest.Err() != nil { // cancel at once, because AfterFunc calls cancel asynchronously
 			cancel()
 		}
 		return next(ctx, method, request)
 	}
 }
 
-// toolCalls makes the tools' calls.
+// toolCalls is the connection through which the MCP tools call the API.
 type toolCalls struct {
 	*api.Local
 	h *Handler
@@ -181,12 +181,12 @@ func (c toolCalls) Invoke(ctx context.Context, method string, request, response 
 // that format. The Go client also needs the request's id. The error's code is the HTTP status.
 func (h *Handler) writeMCPError(w http.ResponseWriter, r *http.Request, e *refuse.Refusal) {
 	var request struct{ ID json.RawMessage }
-	if r.Header.Get("Expect") == "" { // see discardBody
-		_ = json.NewDecoder(io.LimitReader(r.Body, smallBodyBytes)).Decode(&request) // otherwise the id is null
+	if r.Header.Get("Expect") == "" { // with an Expect header, reading would make the client send its body
+		_ = json.NewDecoder(io.LimitReader(r.Body, smallBodyBytes)).Decode(&request) // if decoding fails, the response's id is null
 	}
 	discardBody(r)
 	data := json.RawMessage(apijson.Options{}.Append(nil, api.ErrorProto(e)))
-	body, _ := json.Marshal(map[string]any{ // all parts are valid JSON
+	body, _ := json.Marshal(map[string]any{ // cannot fail, because all parts are valid JSON
 		"jsonrpc": "2.0", "id": request.ID,
 		"error": map[string]any{"code": api.HTTPStatus(e), "message": apikey.Redact(e.Error()), "data": data},
 	})

@@ -66,8 +66,8 @@ func (t *ToolWaits) CancelToolCall(_ context.Context, q *peerv1.CancelToolCallRe
 	return &peerv1.CancelToolCallResponse{}, nil
 }
 
-// followCancellations passes on the request's cancellations, and returns a context that ends when its own call is
-// cancelled. The caller must call cancel.
+// followCancellations sends the cancellations in the request to all nodes. It returns a context that ends when the
+// request's own tool call is cancelled. The caller must call the returned function.
 func (h *Handler) followCancellations(w http.ResponseWriter, r *http.Request, body []byte) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(r.Context())
 	for _, m := range mcptools.Envelopes(body) {
@@ -75,7 +75,7 @@ func (h *Handler) followCancellations(w http.ResponseWriter, r *http.Request, bo
 		case h.cfg.ToolWaits == nil:
 		case m.Method == mcptools.MethodInitialize:
 			w.Header().Set(mcpSessionHeader, rand.Text())
-		case m.Method == mcptools.MethodCancelled: // the client need not stay for the answer
+		case m.Method == mcptools.MethodCancelled: // the cancellation continues even if the client disconnects
 			q := &peerv1.CancelToolCallRequest{Call: toolCallName(r, m.Params.RequestID), Unique: r.Header.Get(mcpSessionHeader) != ""}
 			h.cfg.CancelToolCall(context.WithoutCancel(ctx), q)
 		case m.Waits():

@@ -19,7 +19,7 @@ func mcpRequest(t *testing.T, method, body string, headers ...string) *http.Requ
 	return newRequest(t.Context(), method, "/mcp", body, headers...)
 }
 
-// A refusal is an error of JSON-RPC, with the request's id if the node has not read the body before.
+// Each refusal must be a JSON-RPC error. The error has the request's id, unless the node had already consumed the body.
 func TestMCPHasTheGuardsAndLimitsOfOtherRoutes(t *testing.T) {
 	f := newFixture()
 	crowded := mcpRequest(t, "POST", mcpSend)
@@ -70,7 +70,7 @@ func TestMCPBodyMayNotTrickle(t *testing.T) {
 	})
 }
 
-// A proxy may remove a body's length. The largest size must not stay reserved while the tool waits.
+// A proxy may remove Content-Length, so that the node reserves the maximum body size. That memory must be released before the tool waits.
 func TestMCPBodyHoldsMemoryOnlyIfItIsLarge(t *testing.T) {
 	f := newFixture()
 	for size, want := range map[int]int64{200: 0, 100_000: 800_000} {

@@ -18,8 +18,8 @@ import (
 // The check follows http.CrossOriginProtection, which is not sufficient alone: it allows every GET, compares Origin
 // with a Host header that proxies replace, and does not stop DNS rebinding.
 type originPolicy struct {
-	trusted  []string // origins, as browsers write them
-	ownHosts []string // the names in the node's settings
+	trusted  []string // the trusted origins, in the format of the Origin header
+	ownHosts []string // the node's own host names, from its settings
 }
 
 // checkSame refuses a request that a page of another origin has made.

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/node/internal/console"
 )
 
-// The headers are those that Chromium sends. It sends Sec-Fetch-Site only to https and loopback addresses.
+// The test uses the headers that Chromium sends. Chromium sends Sec-Fetch-Site only to https and loopback addresses.
 func TestWhichPagesMayActWithoutAKey(t *testing.T) {
 	const loopback, beyond = "127.0.0.1:7401", "0.0.0.0:7401"
 	for _, x := range []struct {

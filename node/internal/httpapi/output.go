@@ -55,7 +55,7 @@ const (
 	lastEventHeader = "Last-Event-ID"
 	// positionID is the form of an event's id: the packet's sequence, the run and the offset.
 	positionID = "%d-%d-%d"
-	// endID is the id of the outcome. An EventSource reconnects whenever a stream ends, and stops at the status 204.
+	// endID is the id of the final event. An EventSource always reconnects, so the node answers a request with this id with status 204 to stop it.
 	endID = "end"
 )
 
@@ -94,11 +94,11 @@ func (h *Handler) followOutput(w http.ResponseWriter, r *http.Request, p request
 type outputStream struct {
 	eventWriter
 	calls   *api.Calls
-	q       *waystationv1.ReadOutputRequest // the next call
+	q       *waystationv1.ReadOutputRequest // the request for the next call of ReadOutput
 	urlRepo string
 
 	partial   []byte // the start of a UTF-8 character: read, but not yet sent
-	truncated bool   // the reader knows that the run is truncated
+	truncated bool   // true once the reader was told that this attempt's output is truncated
 }
 
 // resumeAfter makes the stream continue after the event with the given id. It does nothing if the id is empty.
@@ -127,7 +127,7 @@ func (s *outputStream) position() string {
 	return fmt.Sprintf(positionID, sequence, s.q.Run, s.q.Offset-uint64(len(s.partial)))
 }
 
-// run sends events up to the outcome. The first call does not wait, so that the status is known at once.
+// run sends events until the packet has an outcome. Its first ReadOutput call does not wait, so that the HTTP status can be sent at once.
 func (s *outputStream) run(r *http.Request) error {
 	for s.wrote = time.Now(); ; {
 		x, err := s.calls.ReadOutput(r.Context(), s.q)
@@ -151,10 +151,10 @@ func (s *outputStream) run(r *http.Request) error {
 	}
 }
 
-// addResponse adds the events of a response, and advances the request.
+// addResponse queues the events for a response, and updates s.q to continue after that response.
 func (s *outputStream) addResponse(x *waystationv1.ReadOutputResponse) {
 	s.q.RepoId, s.q.Sequence = x.GetRepoId(), x.GetSequence()
-	if s.q.WaitMs == 0 { // the first response: an id without an event lets the reader resume before there is output
+	if s.q.WaitMs == 0 { // on the first response, send an event id, so that the reader can resume even before there is output
 		s.events = fmt.Appendf(s.events, "id: %s\n\n", s.position())
 	}
 	if x.GetRun() != s.q.Run {
@@ -192,7 +192,7 @@ func (s *outputStream) addOutput(next []byte, all bool) {
 	s.add("output", s.position(), apijson.Marshal(event))
 }
 
-// withoutPartialRune cuts off the start of a UTF-8 character at the end of b.
+// withoutPartialRune removes an incomplete UTF-8 character from the end of b.
 func withoutPartialRune(b []byte) []byte {
 	for i := len(b) - 1; i >= max(len(b)-utf8.UTFMax+1, 0); i-- {
 		if !utf8.FullRune(b[i:]) {

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// quietBackend has no leader for 20 seconds, and then no news until the packet is done after 40.
+// quietBackend has no leader for the first 20 seconds. It then returns no output, and reports the packet as done at 40 seconds.
 type quietBackend struct {
 	*scriptBackend
 	start time.Time

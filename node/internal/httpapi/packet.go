@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// This file reads every field of a packet: from JSON, from the headers of a publish, and from those of a webhook.
+// This file reads a packet's fields from JSON, from the headers of a publish request, and from the headers of a webhook.
 
 var (
 	priorityNames = wire.PriorityNames()
@@ -62,7 +62,7 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 		case "id_by_content":
 			p.IDByContent = r.bool()
 		case "depth":
-			r.uint32() // the relay sets it, but a delivered packet may be sent again as it is
+			r.uint32() // the depth is accepted but ignored, so that a delivered packet can be published again unchanged
 		case "content_crc32c":
 			p.HasCRC = !r.null()
 			if p.HasCRC {
@@ -182,7 +182,7 @@ func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 	return err
 }
 
-// parseEnum parses a name, in any case, or its number.
+// parseEnum parses an enum value from its case-insensitive name or its number.
 func parseEnum(field, value string, names []string) (uint8, error) {
 	for i, name := range names {
 		if strings.EqualFold(value, name) || value == strconv.Itoa(i) {

@@ -12,7 +12,7 @@ import (
 const (
 	protobufType = "application/x-protobuf"
 	routesHeader = headerPrefix + "Routes"
-	// memoryWait is how long a body in protobuf waits for memory. gRPC's flow control makes its clients wait too.
+	// memoryWait is how long a protobuf request waits for memory. The wait imitates gRPC's flow control.
 	memoryWait = time.Second
 	// smallBodyBytes is the largest protobuf body that bypasses the budget, so that publishers cannot delay a worker's
 	// renewals. The limit on connections bounds the memory of these bodies.
@@ -28,12 +28,12 @@ func isProtobuf(r *http.Request) bool {
 // and must call release exactly once, to return the bytes to the budget.
 func (h *Handler) readProtobuf(w http.ResponseWriter, r *http.Request, field string) (body *[]byte, release func(), err error) {
 	switch {
-	case !isProtobuf(r) && r.Header.Get("Content-Type") != "application/octet-stream": // some generators of clients know no other binary type
+	case !isProtobuf(r) && r.Header.Get("Content-Type") != "application/octet-stream": // some generated clients can send only this binary type
 		return nil, nil, refuse.Invalid("Content-Type", "must be "+protobufType+": this call has no JSON form")
 	case r.Header["Content-Encoding"] != nil:
 		return nil, nil, refuse.Invalid("Content-Encoding", "is not supported for a body in protobuf; the field content_encoding says how a packet's content is compressed")
 	}
-	// Twice the largest valid message, so that an oversized packet gets an error of its own.
+	// The limit is twice the largest valid message, so that an oversized packet is refused individually instead of failing the whole request.
 	limit, size := 2*int64(h.calls.Limits().MessageBytes()), r.ContentLength
 	switch release = func() {}; {
 	case size > limit:
@@ -68,7 +68,7 @@ func (h *Handler) publishFrame(w http.ResponseWriter, r *http.Request) (err erro
 		return err
 	}
 	call, err := h.calls.OfferFrame(r.Context(), body)
-	release() // the relay's budget counts the frame now
+	release() // from here on, the frame counts against the relay's budget instead
 	if err != nil {
 		return err
 	}

@@ -22,11 +22,11 @@ import (
 const (
 	// maxRequestBytes limits a JSON request that carries no packets.
 	maxRequestBytes = 4 << 20
-	// maxScheduleBytes leaves room for the largest packet of a schedule with every byte escaped.
+	// maxScheduleBytes limits the body of a schedule request. The largest allowed packet fits even if JSON escapes every byte.
 	maxScheduleBytes = 1 << 20
 )
 
-// readRequest fills in a route's request from its preset, the URL and the body.
+// readRequest fills in a request from the route's preset values, the URL and the body.
 func (h *Handler) readRequest(w http.ResponseWriter, r *http.Request, p requestParams, request proto.Message) error {
 	if err := prototext.Unmarshal([]byte(p.route.GetPreset()), request); err != nil {
 		return fmt.Errorf("read the preset of %s: %w", p.route.Name, err)
@@ -45,7 +45,7 @@ func (h *Handler) readRequest(w http.ResponseWriter, r *http.Request, p requestP
 	return h.readJSONRequest(w, r, visit)
 }
 
-// readJSONRequest reads a JSON body with visit. An empty body stands for {}.
+// readJSONRequest reads a JSON body, and calls the given function to parse it. An empty body is treated as {}.
 func (h *Handler) readJSONRequest(w http.ResponseWriter, r *http.Request, visit func(*jsonReader)) error {
 	return h.readJSON(w, r, maxRequestBytes, true, visit)
 }
@@ -65,7 +65,7 @@ func (h *Handler) readJSON(w http.ResponseWriter, r *http.Request, limit int64, 
 	return nil
 }
 
-// readURL sets the fields that the route's path and URL parameters stand for.
+// readURL sets the request's fields from the path variables and the URL parameters.
 func (p *requestParams) readURL(request proto.Message) error {
 	m := request.ProtoReflect()
 	if err := p.readParameters(m); err != nil {

@@ -16,7 +16,7 @@ import (
 // requestParams are a request's route, and the values in its path and query.
 type requestParams struct {
 	route  *apispec.Route
-	name   string     // of the repository, group, namespace, schedule, key or node
+	name   string     // the name of the repository, group, namespace, schedule, key or node
 	packet string     // a packet id or a sequence
 	query  url.Values // only the parameters that the endpoint declares
 
@@ -31,7 +31,7 @@ type pathEndpoints struct {
 	isWebhook         bool // a URL parameter may name the namespace, and a signature may replace the key
 }
 
-// forMethod returns nil for a method that no route uses.
+// forMethod returns the endpoint for an HTTP method, or nil if no route uses that method.
 func (m *pathEndpoints) forMethod(method string) *endpoint {
 	switch method {
 	case http.MethodGet, http.MethodHead:
@@ -50,7 +50,7 @@ func (m *pathEndpoints) allowHeader() string {
 	}), ", ")
 }
 
-// ownHandlers has the routes that serveCall cannot serve, by their names.
+// ownHandlers returns the handlers for the routes that serveCall cannot serve, keyed by route name.
 func (h *Handler) ownHandlers() map[string]httpHandler {
 	return map[string]httpHandler{
 		"Publish": h.publish, "PublishMany": h.publishMany, "PublishWebhook": h.webhook, "Call": h.call,
@@ -63,7 +63,7 @@ func (h *Handler) ownHandlers() map[string]httpHandler {
 	}
 }
 
-// addRoutes fills h.paths with the routes of waystation.proto, and with the profiles on loopback.
+// addRoutes fills h.paths with the routes of waystation.proto. If the node listens on loopback, it also adds the profiling endpoints.
 func (h *Handler) addRoutes() {
 	rules, own := access.NewRules(), h.ownHandlers()
 	h.rules, h.paths = rules, map[string]*pathEndpoints{}
@@ -99,7 +99,7 @@ var errNoRoute = &refuse.Refusal{Code: refuse.CodeNotFound, Message: "no such ro
 // match returns the endpoints of an escaped path. It replaces http.ServeMux, which would clean the
 // path and redirect (see repoOf).
 func (h *Handler) match(escaped string) (*pathEndpoints, requestParams, error) {
-	if m := h.paths[escaped]; m != nil { // an escaped path has no braces
+	if m := h.paths[escaped]; m != nil { // only a route without variables can match here, because an escaped path never contains {}
 		return m, requestParams{}, nil
 	}
 	if h.profiles != nil && strings.HasPrefix(escaped, "/debug/pprof") {
@@ -117,7 +117,7 @@ func (h *Handler) match(escaped string) (*pathEndpoints, requestParams, error) {
 
 // matchNamed matches /v1/{collection}/{name} and the paths below it.
 func (h *Handler) matchNamed(collection, escaped string, rest []string) (*pathEndpoints, requestParams, error) {
-	if len(rest) == 1 && rest[0] == "" && (collection == "groups" || collection == "keys") { // these allow a trailing slash
+	if len(rest) == 1 && rest[0] == "" && (collection == "groups" || collection == "keys") { // these two collections allow a trailing slash
 		rest = nil
 	}
 	m := h.paths[strings.Join(slices.Concat([]string{"/v1", collection, "{}"}, rest), "/")]
@@ -177,9 +177,9 @@ func (h *Handler) matchPost(m pathEndpoints, segments []string) (*pathEndpoints,
 		return nil, requestParams{}, err
 	}
 	m.get = h.paths[repoPath].get
-	m.get.query = nil // with ?group, the sender more likely means a call or a result
+	m.get.query = nil // refuse ?group here, because such a request was probably meant for the call or result route
 	m.get.handle = func(w http.ResponseWriter, r *http.Request, p requestParams) error {
-		if err != nil { // "%2E%2E/call" has a valid name only for a POST
+		if err != nil { // a path such as "%2E%2E/call" contains a valid repository name for POST, but not for GET
 			return err
 		}
 		p.name = whole

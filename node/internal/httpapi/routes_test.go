@@ -89,7 +89,7 @@ func TestCallToARepositoryOfDots(t *testing.T) {
 	}
 }
 
-// everyRoute yields each route with a URL that ends in ? or &, and has the parameters that the route needs.
+// everyRoute yields each route with a URL that has the route's required parameters. The URL ends in ? or &, so that a test can append more.
 func everyRoute(yield func(route *apispec.Route, url string) bool) {
 	for _, route := range apispec.Routes() {
 		url := strings.NewReplacer("{repo}", "a/b", "{packet}", "7", "{group}", "Name", "{name}", "n", "{stream}", "s", "{node}", "n").Replace(route.Path) + "?"
@@ -127,7 +127,7 @@ func TestNoCallIgnoresAPartOfItsRequest(t *testing.T) {
 	}
 }
 
-// The OpenAPI file lists a route's BodyKeys, also if the route has its own reader.
+// The OpenAPI file lists each route's BodyKeys, so a route with a hand-written reader must accept all of those keys too.
 func TestEveryDescribedKeyIsRead(t *testing.T) {
 	var bodies func(keys []*apijson.Key) []string
 	bodies = func(keys []*apijson.Key) (list []string) {

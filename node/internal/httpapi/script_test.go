@@ -132,7 +132,7 @@ func reserveResponses(t *testing.T, c *api.Calls, bytes int64) (release func()) 
 	var halves [2]*codec.Raw
 	for i := range halves {
 		var err error
-		halves[i], err = c.ReadStored(t.Context(), &waystationv1.ReadPacketsRequest{RepoId: "empty"}, int(bytes/4)) // the response has two bytes
+		halves[i], err = c.ReadStored(t.Context(), &waystationv1.ReadPacketsRequest{RepoId: "empty"}, int(bytes/4)) // each copy of the response has two bytes
 		testkit.NoError(t, err)
 	}
 	return func() { halves[0].Release(); halves[1].Release() }

@@ -27,18 +27,18 @@ const (
 	maxWaitingWebhooks = 2048
 )
 
-// webhookRoute is the sender of a webhook and its URL. The zero URL stands for all URLs.
+// webhookRoute identifies a webhook's sender address and target URL. A zero URL means all URLs of that sender.
 type webhookRoute struct {
 	from netip.Addr
 	url  string
 }
 
-// unverifiedHold is the memory of one body. It is in one of the two budgets.
+// unverifiedHold is the memory reservation of one body, in either unverifiedBudget or wholeBudget.
 type unverifiedHold struct {
 	h     *Handler
 	route webhookRoute
 	bytes int64
-	whole bool // it is in the budget for whole bodies
+	whole bool // true if the reservation is in wholeBudget
 }
 
 // readUnverified reads the body of a webhook whose signature is not checked yet. It waits for memory until the
@@ -53,7 +53,7 @@ func (h *Handler) readUnverified(w http.ResponseWriter, r *http.Request, from ne
 	if r.ContentLength > limit {
 		return nil, release, bodyTooLarge("content", limit)
 	}
-	size := limit + 1 // one more byte shows that the body has ended, or is too large
+	size := limit + 1 // the extra byte lets the read detect the end of the body, or an oversized body
 	if r.ContentLength >= 0 {
 		size = r.ContentLength + 1
 	}
@@ -80,7 +80,7 @@ func (h *Handler) readUnverified(w http.ResponseWriter, r *http.Request, from ne
 	return body, release, nil
 }
 
-// growTo reports whether the body may have n bytes now.
+// growTo tries to extend the reservation to n bytes without waiting, and reports whether it succeeded.
 func (u *unverifiedHold) growTo(n int64) bool {
 	if u.whole {
 		return true
@@ -145,7 +145,7 @@ type verifiedBody struct {
 	release func()
 }
 
-// releaseVerified releases the memory of r's body, if that is a verifiedBody. It may be called again.
+// releaseVerified releases the memory of r's body if the body is a verifiedBody. Repeated calls are safe.
 func releaseVerified(r *http.Request) {
 	if b, ok := r.Body.(*verifiedBody); ok && b.release != nil {
 		b.Reset(nil)

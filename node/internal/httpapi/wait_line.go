@@ -45,7 +45,7 @@ func (l *waitLine) wait(deadline time.Time, take func() bool) bool {
 	return i < 0
 }
 
-// serve must be called after memory was released.
+// serve wakes the waiting requests that can now reserve their memory. It must be called after memory is released.
 func (l *waitLine) serve() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

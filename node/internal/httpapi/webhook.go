@@ -22,14 +22,14 @@ import (
 	"github.com/waystation/waystation/node/internal/httpapi/webhook"
 )
 
-// Several senders never resend. So a webhook that the node cannot accept at once waits for memory and for
-// its limits, and is offered again, for as long as its sender waits for the response.
+// Some senders never resend a webhook. So if the node cannot accept a webhook at once, it waits and retries for as long as
+// the sender waits for the response.
 const (
 	// webhookWait is the longest time from a webhook's arrival to the response.
 	webhookWait = 8 * time.Second
 	// responseTime is the part of a sender's time-out that is left for connecting and for the network.
 	responseTime = 500 * time.Millisecond
-	// minOfferTime is the time for storing a webhook that gets its turn at the last moment.
+	// minOfferTime is the time reserved for storing a webhook after the longest possible wait.
 	minOfferTime = 250 * time.Millisecond
 )
 
@@ -77,8 +77,8 @@ func (h *Handler) webhook(w http.ResponseWriter, r *http.Request, p requestParam
 	return nil
 }
 
-// isOfAnotherWebhook reports whether another subscription or sender has used a webhook's id. An erased packet has no
-// checksum, so a resend of the same webhook would look different.
+// isOfAnotherWebhook reports whether the receipt belongs to a different webhook with the same id. It returns false for an
+// erased packet, because such a packet has no checksum to compare.
 func isOfAnotherWebhook(r *waystationv1.Receipt) bool {
 	return r.GetDuplicate() && r.GetContentDiffers() && !strings.HasPrefix(r.GetWithdrawn(), "erased")
 }
@@ -111,8 +111,7 @@ func webhookID(header http.Header, packet *wire.PacketFields) (id string, bySend
 	return webhook.Variant(id, []byte(strings.Join(parameters, "&"))), true
 }
 
-// bodyHolders calls release when the last holder of a body is done: the handler, or an offer that is still in
-// the relay.
+// bodyHolders is a reference count for a body. It calls release once the handler and all offers to the relay have finished with the body.
 type bodyHolders struct {
 	count   atomic.Int32
 	release func()
@@ -145,7 +144,7 @@ func (h *Handler) checkWebhookMetadata(packet *wire.PacketFields) error {
 // response is due. The packet must have an id.
 func (h *Handler) offerWithRetry(ctx context.Context, packet wire.PacketFields, release func()) (*waystationv1.Receipt, error) {
 	left := time.Until(access.FromContext(ctx).Deadline().Add(minOfferTime))
-	if left < 0 { // the body was slow, and its sender is still there
+	if left < 0 { // the body arrived after the deadline, but the sender is still connected, so start a new wait
 		left = h.webhookWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(left, minOfferTime))

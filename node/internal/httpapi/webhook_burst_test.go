@@ -78,7 +78,7 @@ func (b *networkBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// remoteConn is a connection from an address, without a socket.
+// remoteConn is a fake connection that has a remote address but no socket.
 type remoteConn struct {
 	net.Conn
 	net.Listener
@@ -168,7 +168,7 @@ func TestWaitingWebhookIsAnsweredBeforeItsSenderGivesUp(t *testing.T) {
 			other.Finish(ctx, nil)
 			f.Refuse = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: 100 * time.Millisecond, Message: "no leader"}
 			want(http.StatusServiceUnavailable, "error")
-			<-time.After(time.Second) // for the last offer
+			<-time.After(time.Second) // wait until the last offer to the relay has finished
 		})
 	}
 }

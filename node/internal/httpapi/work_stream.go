@@ -26,7 +26,7 @@ func (h *Handler) work(w http.ResponseWriter, r *http.Request, p requestParams) 
 	ctx := r.Context()
 	local, _ := ctx.Value(http.LocalAddrContextKey).(net.Addr)
 	defer edge.Of(local).CloseWhenLost()()
-	stall := time.Duration(first.GetOpen().GetStallMs()) * time.Millisecond // a stalled worker does not read either
+	stall := time.Duration(first.GetOpen().GetStallMs()) * time.Millisecond // extends the write timeout, because a stalled worker does not read
 	out := &frameWriter{w: w, control: http.NewResponseController(w), buffers: h.calls.Buffers(), grace: h.writeGracePeriod + stall}
 	if err = h.calls.ServeWork(ctx, first, out); !out.begun {
 		return err

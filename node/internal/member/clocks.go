@@ -15,8 +15,8 @@ func (m *Member) Clocks() logclock.Voters {
 	return otherVoterClocks(m.cfg.Identity.Node, m.attachedView(), m.transport.Clock)
 }
 
-// ClockOffsets returns how far each known clock is ahead of the median of these clocks. It asks no node, because
-// heartbeats carry the clocks.
+// ClockOffsets returns how far each node's clock is ahead of the median of all known clocks. It sends no requests, because
+// the heartbeats include each node's time.
 func (m *Member) ClockOffsets() map[identity.NodeID]time.Duration {
 	own := m.cfg.WallClock()
 	offsets := map[identity.NodeID]time.Duration{m.cfg.Identity.Node: 0}

@@ -55,7 +55,7 @@ type Config struct {
 	// Format is the storage format. WallClock returns the time in Unix nanoseconds.
 	Format    uint32
 	WallClock func() int64
-	// View returns this node's view of meta, also before Attach.
+	// View returns this node's view of meta. It must work even before Attach is called.
 	View func() *meta.View
 	// Headroom returns the bytes that can be written before the disk reserve is reached. It is
 	// negative inside the reserve, and DiskFull if nothing can be written. Nil means unlimited.
@@ -96,7 +96,7 @@ type Callbacks struct {
 	SaveLostEntries func(storage.RaftGroupID) error
 	// DiskFree returns the free disk space in bytes.
 	DiskFree func() int64
-	// DiskCapacity returns disk_size_bytes and disk_reserve_bytes of this node's report. It may be nil.
+	// DiskCapacity returns the disk's size and reserve in bytes, for this node's report. It may be nil.
 	DiskCapacity func() (size, reserve uint64)
 	// RegisterServices registers the gRPC services of the peer port, including the methods of Member.Service.
 	RegisterServices func(*grpc.Server)

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Allow returns the time limit for a call to any other node, given the limit on a local network.
+// Allow extends a timeout that suits a local network, so that it also suits a call to the most distant node.
 func (m *Member) Allow(local time.Duration) time.Duration {
 	return distance.Allow(local, m.transport.FarthestRoundTrip())
 }

@@ -22,9 +22,9 @@ type CopyCounter struct {
 // leader, and each follower that has everything up to the leader's commit index. A node that is
 // starting, stopping or behind on meta does not count.
 //
-// Operators stop a node once the count is 3, so the count must not run ahead of the elections. While
-// the voters change, it is that of the weakest voter set that a replica would still need. It is also
-// no higher than the number of meta's voters.
+// The count must never be too high, because operators stop a node once the count is 3. During a change of voters, it is
+// therefore the lowest count among the voter sets that an election may still need. It also never exceeds the number of
+// meta's voters.
 func (c *CopyCounter) DurableCopies(g storage.RaftGroupID, leads *peerv1.GroupReport) uint32 {
 	current := c.CurrentVoters(g, leads)
 	n := len(current)

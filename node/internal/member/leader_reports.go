@@ -12,15 +12,15 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// leaderReports holds the other nodes' latest reports, for the leaders of groups without a local replica. Each
-// node is asked on its own, so that a far or lost node does not delay the news of an election.
+// leaderReports holds the other nodes' latest reports, which name the leaders of raft groups without a local replica. Each
+// node is queried independently, so that a distant or unreachable node does not delay the other reports.
 type leaderReports struct {
 	mu      sync.Mutex
 	reports map[identity.NodeID]*peerv1.ReportResponse
 	asking  map[identity.NodeID]bool
 }
 
-// queryLeaders asks the nodes that have answered the previous query. It does not block.
+// queryLeaders requests a report from every other node, unless a request to that node is still in progress. It does not block.
 func (m *Member) queryLeaders(l *leaderReports) {
 	nodes := m.All().IDs
 	l.mu.Lock()
@@ -47,11 +47,11 @@ func (m *Member) reportOf(n identity.NodeID) *peerv1.ReportResponse {
 	}
 	ctx, cancel := m.WithReportTimeout(m.ctx)
 	defer cancel()
-	report, _ := peer.Report(ctx, &peerv1.ReportRequest{}) // watchOutages logs unreachable nodes
+	report, _ := peer.Report(ctx, &peerv1.ReportRequest{}) // the error is ignored, because watchOutages logs unreachable nodes
 	return report
 }
 
-// store replaces a node's report, and reports whether the new one names other leaders.
+// store replaces a node's report, and returns true if a leader or a term has changed.
 func (l *leaderReports) store(n identity.NodeID, r *peerv1.ReportResponse) (changed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

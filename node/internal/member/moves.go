@@ -37,7 +37,7 @@ type moverTable struct {
 	unsteady []identity.NodeID
 }
 
-// raftGroupMover is the mover of one group. Only moverLoop uses mover.
+// raftGroupMover holds the mover of one raft group. Only moverLoop uses the field mover.
 type raftGroupMover struct {
 	mover *mover.Mover
 	// The inputs and the time of the last Plan, and whether it had nothing to do. Only moverLoop

@@ -31,7 +31,7 @@ func (m *Member) Select(ids ...identity.NodeID) peers.Nodes {
 	return nodes
 }
 
-// All selects this node, and the others that meta knows and has not removed.
+// All returns this node and every other node in meta that is not removed.
 func (m *Member) All() peers.Nodes {
 	ids := []identity.NodeID{m.cfg.Identity.Node}
 	for _, n := range m.components.Load().Meta.View().Members() {
@@ -50,7 +50,7 @@ func (m *Member) OthersRunning() peers.Nodes {
 	return nodes
 }
 
-// Leaders selects this node, and the others that lead a partition.
+// Leaders returns this node and every other node that leads a partition.
 func (m *Member) Leaders() peers.Nodes {
 	ids := []identity.NodeID{m.cfg.Identity.Node}
 	for p := range m.Membership().Partitions {

@@ -19,7 +19,7 @@ import (
 // A node that misses it is shown as down.
 const ReportTimeout = time.Second
 
-// WithReportTimeout limits ctx to ReportTimeout, extended by the distance to the other nodes.
+// WithReportTimeout returns a context with a timeout of ReportTimeout, plus extra time if other nodes are far away.
 func (m *Member) WithReportTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, m.Allow(ReportTimeout))
 }
@@ -89,7 +89,7 @@ func (m *Member) localReport() *peerv1.ReportResponse {
 	return out
 }
 
-// reportRoundTrips returns the round trips to the nodes to which this one has a direct connection.
+// reportRoundTrips returns the round-trip time to each directly connected node.
 func (m *Member) reportRoundTrips() (list []*peerv1.NodeRoundTrip) {
 	for _, p := range m.transport.Peers() {
 		if p.Connected && p.Measured && p.Via.IsZero() {

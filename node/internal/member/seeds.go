@@ -112,8 +112,8 @@ type joinFailures struct {
 	lastErr          error
 }
 
-// lasts reports whether the failures have been permanent for giveUpAfter. It calls probe at most once a second,
-// and only while suspected is true.
+// lasts reports whether the probe has found only permanent failures for the duration giveUpAfter. It runs the probe at
+// most once a second. If the first argument is false, it restarts the period without probing.
 func (v *joinFailures) lasts(suspected bool, probe func() (permanent bool, err error)) bool {
 	if !suspected {
 		v.since, v.lastErr = time.Now(), nil

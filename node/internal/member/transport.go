@@ -85,8 +85,8 @@ func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 	return x.Addresses.Peer, x.Addresses.Peer != ""
 }
 
-// PeerAddress returns a node's peer address for gRPC calls, where only the certificate identifies
-// the other side. So with TLS it ignores a gossip address whose host differs from meta's record.
+// PeerAddress returns a node's peer address for gRPC calls. With TLS, it ignores a gossiped address whose host differs
+// from meta's record, because these calls identify the other node only by its certificate.
 func (m *Member) PeerAddress(n identity.NodeID) (string, bool) {
 	addr, ok := m.transportAddress(n)
 	if host := m.hostOf(n); ok && m.cfg.verifiesPeers() && host != "" && withoutPort(addr) != host {

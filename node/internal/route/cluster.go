@@ -35,6 +35,6 @@ type Node struct {
 	ID string
 	// PeerAddr is the address for other nodes and GRPCAddr the address for clients, as host:port.
 	PeerAddr, GRPCAddr string
-	// HTTPAddr is empty unless clients can publish protobuf there.
+	// HTTPAddr is the node's HTTP address. It is empty if clients cannot publish protobuf over HTTP to this node.
 	HTTPAddr string
 }

@@ -54,7 +54,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate returns all faults in the settings that depend on the cluster or on the node's limits, joined.
+// Validate checks the settings that depend on the cluster or on the node's limits. It joins all problems into one error.
 func (c *Config) Validate() error {
 	errs := check.Faults{c.Limits.Validate()}
 	errs.AddIf(c.Partitions <= 0, "partitions: %d, must be positive", c.Partitions)

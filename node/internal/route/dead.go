@@ -124,7 +124,7 @@ func (r *Router) deadLettersAt(ctx context.Context, p repository.PartitionID, q 
 	if local {
 		return r.delivery.DeadLetters(ctx, q)
 	}
-	selects := q.Errors.Matcher() // an older leader ignores the filter
+	selects := q.Errors.Matcher() // filter again here, because a leader with an older version ignores the filter
 	return slices.DeleteFunc(resp.GetDead(), func(x *waystationv1.DeadLetter) bool { return !selects(x.GetReason(), x.GetLastError()) }), resp.GetCursor(), err
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// deadStepTime is the time after which a count, or a list with a filter by error, returns a cursor.
+// deadStepTime limits how long one request counts dead letters or filters them by error. The response then has a cursor for continuing.
 const deadStepTime = 500 * time.Millisecond
 
 // CountDead implements api.Queries. It asks one partition after another, and skips those that cannot answer now.

@@ -45,7 +45,7 @@ func parseResponse(message []byte, resp *peerv1.DeliverResponse) error {
 	return nil
 }
 
-// maxUnpackedBytes limits what the packets of one response expand to. A leader sends far less.
+// maxUnpackedBytes limits the total unpacked size of the packets in one response. A leader sends far less.
 const maxUnpackedBytes = 256 << 20
 
 // parseDeliveries decodes deliveries, and unpacks their packets unless keepPacked is set. The packets may alias raw.

@@ -35,7 +35,7 @@ type deliverStream struct {
 	session localSession
 	buffers *codec.Pool
 
-	*api.Window                             // its lock guards the fields below
+	*api.Window                             // the Window's mutex guards the fields below
 	settlements []*peerv1.DeliverOutcome    // answers to send
 	renewals    []*peerv1.DeliverOutcome    // answers to send
 	revoked     []*waystationv1.RenewResult // notices to send

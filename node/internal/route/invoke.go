@@ -63,7 +63,7 @@ func (r *Router) invoke(ctx context.Context, leader leaderAddr, method string, r
 	callCtx, cancel := context.WithTimeout(api.Forwarding(ctx, namespace.FromContext(ctx).ID, access.FromContext(ctx).KeyID()), r.cfg.CallTimeout)
 	defer cancel()
 	if err = callError(ctx, conn.Invoke(callCtx, method, req, answer, r.callOption, grpc.WaitForReady(false))); errors.Is(err, refusedNoAnswer) {
-		if _, unencodable := proto.Marshal(req); unencodable != nil { // invalid UTF-8, which can only come from a URL
+		if _, unencodable := proto.Marshal(req); unencodable != nil { // the request contains invalid UTF-8, which can only come from a URL
 			return refusedNotUTF8
 		}
 	}

@@ -226,7 +226,7 @@ func (l *leaseLedger) retireIfIdle(rec *leaseRecord) {
 	if rec.finishedWeight == 0 {
 		l.finished = append(l.finished, rec)
 	}
-	weight := max(1, len(rec.packets)) // the lease may have grown since it was last idle
+	weight := max(1, len(rec.packets)) // recompute the weight, because packets may have been added to the lease since it was last idle
 	l.finishedWeight += weight - rec.finishedWeight
 	rec.finishedWeight = weight
 	for l.finishedWeight > maxFinishedPackets && len(l.finished) > 1 {

@@ -171,7 +171,7 @@ func TestLedgerHoldsExtraPacketsWithoutCredit(t *testing.T) {
 	check("expired", 0)
 }
 
-// A lease may be idle before it grows. All of its packets count towards what the ledger remembers.
+// Packets can be added to a lease that was already idle. These packets must also count against the ledger's size limit.
 func TestLedgerForgetsLeasesThatGrew(t *testing.T) {
 	var b leaseLedger
 	b.init()

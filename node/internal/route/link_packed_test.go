@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// Two of the packets fit into a frame only by their packed size.
+// The packets are so large that two of them fit into one frame only while they are compressed.
 func TestPackedPacketsAreForwardedAsTheyAreOnceEveryNodeAcceptsThem(t *testing.T) {
 	for _, level := range []uint32{repository.LevelPacked - 1, repository.LevelPacked} {
 		withStubs(t, func(t *testing.T, c *stubCluster) {

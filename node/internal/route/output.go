@@ -22,15 +22,15 @@ func (r *Router) WriteOutput(ctx context.Context, w query.OutputWrite) (*waystat
 	return resp, orOutputLevel(err)
 }
 
-// ReadOutput implements api.Queries. Like Result, it continues its wait at the next leader.
+// ReadOutput implements api.Queries. If the leader changes during the wait, the wait continues at the new leader.
 func (r *Router) ReadOutput(ctx context.Context, q query.OutputQuery) (x *waystationv1.ReadOutputResponse, err error) {
 	if time.Duration(q.WaitMs)*time.Millisecond > time.Minute {
-		return r.delivery.ReadOutput(ctx, q) // it refuses a wait that is too long
+		return r.delivery.ReadOutput(ctx, q) // the local service returns the refusal for a wait that is too long
 	}
 	err = r.waitAtLeaders(ctx, q.WaitMs, func(waitMs uint32) (bool, error) {
 		q.WaitMs = waitMs
 		if x, err = r.outputAt(ctx, q); err == nil {
-			q.Seq = repository.Seq(x.GetSequence()) // the id may be forgotten before the next attempt
+			q.Seq = repository.Seq(x.GetSequence()) // continue by sequence, because the packet id may expire before the next attempt
 		}
 		return q.HasNews(x), err
 	})

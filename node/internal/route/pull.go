@@ -15,8 +15,8 @@ const (
 	maxPullWaitMs      = 60_000
 	// maxPullBytes limits the total size of a pull's packets. A single packet may be larger.
 	maxPullBytes = 3 << 20
-	// remoteWait is how long a pull waits for nodes that have not responded yet, even if the
-	// requested wait is shorter: first for their sessions, and then for their packets.
+	// remoteWait is how long a pull waits for nodes that have not responded yet, even if the requested wait is shorter. It
+	// applies twice: to opening the nodes' sessions, and to receiving their packets.
 	remoteWait = 2 * time.Second
 )
 
@@ -82,7 +82,7 @@ func (p *routedPull) awaitSubSessions(ctx context.Context) error {
 // collect takes packets until all lent credit is used or returned, or the wait is over.
 func (p *routedPull) collect(ctx context.Context) (out []delivery.Delivery, err error) {
 	bytesLeft := maxPullBytes
-	asked := time.Since(p.start) // a node that opened no session must not use up the other nodes' time
+	asked := time.Since(p.start) // the wait for packets starts now, so that a node that failed to open its session does not shorten that wait
 	for {
 		n := len(out)
 		out = p.s.Take(p.maxPackets-n, out)

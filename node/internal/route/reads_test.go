@@ -67,7 +67,7 @@ func TestReadsKeepEveryField(t *testing.T) {
 		info := filled[*query.PacketInfo]()
 		info.Stored.Packet = packetOf(repo)
 		for _, name := range []query.PacketName{{Seq: 3}, {ID: "4", OrSequence: true}} {
-			first := query.PacketName{Seq: name.Seq, ID: name.ID} // see api.FindPacket
+			first := query.PacketName{Seq: name.Seq, ID: name.ID} // api.FindPacket makes its first lookup without OrSequence
 			forwardsRead(c, n, info, func(r reads) ([]byte, error) { return r.lookup(ctx, repo, name) }, repo, first)
 			result := filled[*waystationv1.PacketResult]()
 			q := query.ResultQuery{Repo: repo, Group: "g", Seq: name.Seq, ID: name.ID, OrSequence: name.OrSequence, WaitMs: 30, AllowEmpty: true}

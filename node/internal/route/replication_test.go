@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// replication is the fake raft of the test nodes, with notifications of its changes.
+// replication is the fake raft layer of the test nodes. It also signals its state changes.
 type replication struct {
 	*fakeraft.Raft
 	mu      sync.Mutex
@@ -23,7 +23,7 @@ type replication struct {
 	reading [3]sync.RWMutex // by node: locked while its payloads cannot be read
 }
 
-// gatedProposer is a node's access to the replication.
+// gatedProposer passes one node's proposals to the fake raft layer.
 type gatedProposer struct {
 	*fakeraft.Node
 	reading *sync.RWMutex

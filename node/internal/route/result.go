@@ -23,7 +23,7 @@ func (r *Router) Result(ctx context.Context, q query.ResultQuery) (x *waystation
 	err = r.waitAtLeaders(ctx, q.WaitMs, func(waitMs uint32) (bool, error) {
 		q.WaitMs = waitMs
 		if x, err = r.resultAt(ctx, q); err == nil {
-			q.AllowEmpty = true // if it was pending, "done" without a stored result is not NOT_FOUND
+			q.AllowEmpty = true // the packet exists, so later attempts must report "done" instead of NOT_FOUND if no result is stored
 		}
 		return x.GetState() != query.ResultPending, err
 	})
@@ -47,7 +47,7 @@ func (r *Router) waitAtLeaders(ctx context.Context, waitMs uint32, attempt func(
 			return nil
 		case err == nil:
 			continue
-		case !isUndecided(refusal) || left <= 0: // otherwise the leader is lost, and the next one may answer
+		case !isUndecided(refusal) || left <= 0: // an undecided refusal means that the leader was lost, so it is retried while time remains
 			return err
 		}
 		select {

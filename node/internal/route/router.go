@@ -31,7 +31,7 @@ type Router struct {
 
 	relay          Relay        // local
 	delivery       api.Delivery // local
-	api.LocalReads              // of delivery
+	api.LocalReads              // served by the local delivery service
 
 	buffers      *codec.Pool
 	packetLists  packetsByLinkPool

@@ -18,8 +18,8 @@ import (
 // one stream.
 const maxPeerStreams = 1 << 16
 
-// ServerOptions returns the options, including the codec, that a gRPC server needs for Register. The node adds
-// those that depend on its memory.
+// ServerOptions returns the options, including the codec, that a gRPC server needs for Register. The caller adds the
+// options that depend on the node's memory.
 func ServerOptions(limits wire.Limits) []grpc.ServerOption {
 	pool := codec.NewPool()
 	return []grpc.ServerOption{
@@ -41,9 +41,9 @@ type Service struct {
 	workRule *access.Rule
 }
 
-// Register registers the public calls for the local partitions with s. They never forward, so s must
-// serve only other nodes. The result has the router's methods of peerv1.PeerServer. cluster and health are as in api.NewCalls, but health should not report a
-// drain while the node still leads partitions.
+// Register registers the public calls for the local partitions with s, and returns the router's methods of
+// peerv1.PeerServer. These calls are never forwarded, so s must serve only other nodes. The last two arguments are passed
+// to api.NewCalls. The Health should not report a drain while the node still leads partitions.
 func (r *Router) Register(s grpc.ServiceRegistrar, cluster api.Cluster, health *api.Health) *Service {
 	calls := api.NewCalls(r.relay, r.delivery, cluster, health, r.cfg.Limits)
 	calls.ServePeers(r.cfg.Namespaces)

@@ -327,7 +327,7 @@ func (s *routedSession) Close() {
 	for _, x := range s.remotes {
 		x.closing = true
 		x.wakeSender()
-		if !x.streamOpen { // the node may never answer the Open
+		if !x.streamOpen { // cancel after a timeout, because the other node may never answer the Open request
 			time.AfterFunc(closeTimeout, x.cancel)
 		}
 	}

@@ -191,7 +191,7 @@ func isUndecided(r *refuse.Refusal) bool {
 func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.Refusal) {
 	delete(s.settlements, x.id)
 	stale := refusal != nil && refusal.Code == refuse.CodeStaleLease
-	nextRefused := refusal != nil && !stale && len(x.settlement.Next) > 0 // the worker still holds the packet
+	nextRefused := refusal != nil && !stale && len(x.settlement.Next) > 0 // if the next packets are refused, the worker still holds the original packet
 	if isUndecided(refusal) || nextRefused {
 		s.ledger.abortSettlement(x.key())
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// Streams returns this node's work streams over HTTP. The list forwards messages for the streams of other nodes.
+// Streams returns the list of this node's HTTP work streams. The list forwards a message if its stream is on another node.
 func (r *Router) Streams() *api.Streams { return r.streams }
 
 // forwardToStream implements api.StreamForwarder.
@@ -19,7 +19,7 @@ func (r *Router) forwardToStream(ctx context.Context, node string, q *peerv1.Sen
 	}
 	err := r.invoke(ctx, leaderAddr{n.ID, n.PeerAddr}, peerv1.Peer_SendToStream_FullMethodName, q, &peerv1.SendToStreamResponse{})
 	switch {
-	case errors.Is(err, refusedOlderLeader): // the node has restarted with a version that has no such streams
+	case errors.Is(err, refusedOlderLeader): // the node has restarted with an older version that has no HTTP work streams
 		return api.ErrStreamEnded()
 	case errors.Is(err, refusedUnsent), errors.Is(err, refusedNoAnswer):
 		return refusedStreamNode

@@ -153,7 +153,7 @@ func (c *stubCluster) Changed() <-chan struct{}                    { return nil 
 
 // stubNode records the arguments of calls, and answers with the replies that a test has queued.
 type stubNode struct {
-	api.Queries // those that no test calls
+	api.Queries // supplies the methods that no test calls
 
 	calls    recorder[any]
 	replies  recorder[any]
@@ -405,8 +405,8 @@ func filled[T any]() (v T) {
 	return v
 }
 
-// filledSettlement has no next packets, because reflect.DeepEqual would compare the messages' caches.
-// TestNextStep in package server forwards them.
+// filledSettlement returns a settlement without next packets, because reflect.DeepEqual would compare protobuf's internal
+// caches. TestNextStep in package server tests the forwarding of next packets.
 func filledSettlement() delivery.Settlement {
 	s := filled[delivery.Settlement]()
 	s.Next = nil
@@ -462,7 +462,7 @@ func asDeliverStream(s grpc.ServerStream) peerv1.Peer_DeliverServer {
 	return &grpc.GenericServerStream[peerv1.DeliverRequest, peerv1.DeliverResponse]{ServerStream: s}
 }
 
-// reads makes the calls that package api forwards through a router, or serves from a stub.
+// reads makes read calls through api.Calls, whose backend is either a router or a stub.
 type reads struct{ *api.Calls }
 
 func readsOf(relay api.Relay, d api.Delivery) reads {

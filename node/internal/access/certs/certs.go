@@ -104,7 +104,7 @@ func (f Folder) Hosts(name string) ([]string, error) {
 
 // CreateClient writes a client's certificate, and returns the paths.
 func (f Folder) CreateClient(name string, valid time.Duration) ([]string, error) {
-	if hosts, _ := f.Hosts(name); len(hosts) > 0 && f.Replace { // a damaged file may be replaced
+	if hosts, _ := f.Hosts(name); len(hosts) > 0 && f.Replace { // the error is ignored, so that a damaged file can be replaced
 		return nil, &InvalidError{fmt.Sprintf("%s has a node's certificate: renew it with `cert node`, or choose another name", name)}
 	}
 	return f.createLeaf(name, ClientCA, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}, valid)
@@ -194,7 +194,7 @@ func (f Folder) write(files []file, remedy string) (paths []string, _ error) {
 		return nil, err
 	}
 	for i, x := range files {
-		temp := paths[i] + "." + rand.Text()[:8] // not hidden, because a kill may leave a private key in it
+		temp := paths[i] + "." + rand.Text()[:8] // not a hidden file, because a killed process may leave a private key in it
 		if err := atomicfile.Write(paths[i], atomicfile.Bytes(x.content), atomicfile.Options{Temp: temp, Mode: x.mode, NoSync: true}); err != nil {
 			return nil, err
 		}

@@ -110,7 +110,7 @@ type closeTimer struct{}
 
 // closeAfter closes the connection after d. Only the first call has an effect.
 func (c *Conn) closeAfter(d time.Duration) {
-	timer := time.AfterFunc(d, func() { _ = c.Close() }) // the server's next read reports it
+	timer := time.AfterFunc(d, func() { _ = c.Close() }) // the server notices the close at its next read
 	c.Hold(context.Background(), closeTimer{}, func() { timer.Stop() })
 }
 

@@ -20,11 +20,11 @@ func (c *Conn) refuseHTTP1(body string) error {
 		return err
 	}
 	switch string(c.peeked) {
-	case "GE", "PO", "DE", "HE", "PU": // HTTP/2 begins with "PRI"
+	case "GE", "PO", "DE", "HE", "PU": // the first two letters of HTTP/1 methods; HTTP/2 begins with "PRI"
 	default:
 		return nil
 	}
-	_ = c.SetDeadline(time.Now().Add(refusalGrace)) // each step fails if the client is gone
+	_ = c.SetDeadline(time.Now().Add(refusalGrace)) // errors are ignored here and below, because they only mean that the client has disconnected
 	_, _ = fmt.Fprintf(c.out, "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(body), body)
 	_, _ = io.CopyN(io.Discard, c.in, maxDiscardedBytes) // closing with unread data would reset the connection
 	return errHTTP1

@@ -15,10 +15,10 @@ const (
 	answerTime = 2 * time.Second
 )
 
-// tcpState is what the kernel knows about the other side of a connection.
+// tcpState holds the kernel's TCP statistics for a connection.
 type tcpState struct {
-	unacknowledged      bool // data is in flight
-	unansweredProbes    int  // of a closed receive window
+	unacknowledged      bool // sent data is waiting for an acknowledgement
+	unansweredProbes    int  // the number of zero-window probes that the client has not answered
 	sinceSent, sinceAck time.Duration
 }
 

@@ -26,7 +26,7 @@ type Strangers struct {
 
 	mu          sync.Mutex
 	conns       map[netip.Addr][]*Conn // by Source, oldest first
-	spare       map[netip.Addr][]*Conn // like conns, for the connections that exceed its limit
+	spare       map[netip.Addr][]*Conn // each address's connections that exceed the per-address limit
 	bannedUntil map[netip.Addr]time.Time
 }
 

@@ -66,7 +66,7 @@ type Account struct {
 	open                       [slotKinds]uint64 // on this node, by Slot
 	announced                  [2]uint64         // the part of open that the other nodes certainly know of
 	turnover                   [slotKinds]turnover
-	lines                      [slotKinds]*line // nil until a caller has waited
+	lines                      [slotKinds]*line // the queue for each kind of slot; nil until a caller has to wait
 	reports                    map[string]report
 	listed                     bool // the ledger will report the account
 }

@@ -8,7 +8,7 @@ import (
 
 // line is the queue of callers that wait for one kind of slot. Only the first caller tries to take a slot.
 type line struct {
-	first chan struct{} // capacity 1; blocked senders are served in order
+	first chan struct{} // a lock (capacity 1) that the first caller holds; the other callers get it in order
 	freed chan struct{} // capacity 1
 }
 

@@ -35,7 +35,7 @@ type Counter interface {
 type Cluster interface {
 	// GroupID returns the id of a group in the namespace of ctx, or a refusal.
 	GroupID(ctx context.Context, name string) (repository.GroupID, error)
-	// Leaders selects this node, and the others that lead a partition.
+	// Leaders returns this node and every other node that leads a partition.
 	Leaders() peers.Nodes
 }
 

@@ -5,7 +5,7 @@
 // Packets that no group waits for do not count against the limit. Instead, the Exchange evicts them while the namespace
 // exceeds its limit (reclaim.go).
 //
-// A namespace can therefore exceed its limit by what the partitions accept between two rounds.
+// A namespace can exceed its limit by the bytes that the partitions accept between two exchanges of reports.
 package disklimit
 
 import (
@@ -212,7 +212,7 @@ func worthUpdating(u repository.NamespaceUsage, elsewhere uint64) bool {
 	return high-low > room/roomDivisor || elsewhere == 0 && u.Elsewhere > 0
 }
 
-// propose returns Results.Reclaimed of the entry.
+// propose proposes a command to the partition, waits for its results, and returns Results.Reclaimed.
 func propose(ctx context.Context, p Partition, add func(*repository.EntryBuilder)) (uint64, error) {
 	var reclaimed uint64
 	err := cadence.Await(ctx, func(done func(error)) {

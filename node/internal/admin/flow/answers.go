@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/admin/flow/forecast"
 )
 
-// Horizon is how far a forecast reaches.
+// Horizon is how far into the future a forecast extends.
 const Horizon = forecast.Horizon * time.Minute
 
 // Rates returns a group's rates over the last minute. ok is false if no round of that minute was complete.
@@ -46,7 +46,7 @@ func (t *Tracker) forecastOf(id repository.GroupID) (line forecast.Line, ok bool
 	}
 	line, ok = h.model.Forecast()
 	for i := range line {
-		if g.MaxInFlight > 0 { // further workers would get nothing
+		if g.MaxInFlight > 0 { // workers beyond MaxInFlight would get no packets
 			line[i] = min(line[i], float64(g.MaxInFlight))
 		}
 	}
@@ -92,7 +92,7 @@ func (h *history) describe(m minute) *waystationv1.GroupMinute {
 
 func startOf(m forecast.Minute) time.Time { return time.Unix(int64(m)*60, 0) }
 
-// Round rounds a figure to four decimals, so that answers do not show the noise of the arithmetic.
+// Round rounds x to four decimals, so that responses do not show floating-point noise.
 func Round[F float32 | float64](x F) float64 { return math.Round(float64(x)*1e4)/1e4 + 0 }
 
 // Collector exports the forecast of each group that has one.

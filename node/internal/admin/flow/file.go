@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// fileName is a file in the data folder. It is a gzip stream, which ends with a checksum, of FlowHistory
-	// messages, each after its length.
+	// fileName is the name of the history file in the data folder. The file is a gzip stream of length-prefixed FlowHistory
+	// messages. gzip provides the checksum.
 	fileName = "group-history"
 	// saveInterval is the time between two saves. If all nodes crash, at most this much history is lost.
 	saveInterval = 30 * time.Minute
@@ -68,7 +68,7 @@ func (t *Tracker) saveLoop(ctx context.Context) {
 	for running := true; running; {
 		running = cadence.Sleep(ctx, saveInterval)
 		if err := t.save(); err != nil {
-			_ = t.cfg.Disk.Remove(t.path() + ".tmp") // the part that was written may have filled the disk
+			_ = t.cfg.Disk.Remove(t.path() + ".tmp") // remove the partial file, because it may have filled the disk
 			t.cfg.Logger.Warn("the groups' history is not saved", slog.String("file", t.path()), slog.Any("error", err))
 		}
 	}
@@ -84,7 +84,7 @@ func (t *Tracker) save() error {
 	return storage.ReplaceFile(t.cfg.Disk, t.cfg.Dir, fileName, func(w io.Writer) error { return t.write(w, page) })
 }
 
-// write writes a page, and all pages after it.
+// write writes the given page of histories and all following pages, compressed with gzip.
 func (t *Tracker) write(to io.Writer, page []*peerv1.FlowHistory) error {
 	buffered := bufio.NewWriterSize(to, 64<<10)
 	zipped, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid

@@ -12,7 +12,7 @@ import (
 
 const (
 	hourMinutes = 60
-	// workDecay fades out old work, so that the time per packet depends mostly on the last ten minutes in which packets were done.
+	// workDecay reduces the weight of old measurements, so that the time per packet depends mostly on the last ten active minutes.
 	workDecay = 0.9
 )
 
@@ -26,12 +26,12 @@ func minuteOf(at forecast.Minute, r Rates) minute {
 	return minute{at, float32(r.Arrived), float32(r.Done()), float32(r.Failed()), float32(r.meanUnsettled)}
 }
 
-// history is what a node remembers of one group.
+// history holds a node's past measurements of one group.
 type history struct {
 	name  string   // the group's stored name
 	hour  []minute // the measured minutes, oldest first
-	work  Work     // decaying sums
-	owed  float64  // packets carried over to the next minute: see demand
+	work  Work     // the sum of past work, in which older minutes weigh less
+	owed  float64  // the packets that the method demand has carried over to the next minute
 	model *forecast.Model
 }
 
@@ -63,7 +63,7 @@ func (h *history) demand(r Rates) float64 {
 		return 0
 	}
 	repositories := r.meanRepositories
-	if seconds < sampleInterval.Seconds() { // the samples may have missed such short leases
+	if seconds < sampleInterval.Seconds() { // a lease shorter than the sample interval may be missing from the samples
 		repositories = max(repositories, r.Work().Busy)
 	}
 	packets := h.owed + r.Arrived*60

@@ -7,17 +7,17 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Rates describes a group in the whole cluster. The fields are those of peerv1.SampledFlow.
+// Rates holds a group's cluster-wide rates. The fields are documented in peerv1.SampledFlow.
 type Rates struct {
 	Arrived, Growth float64 // packets per second
 	Stable, Variant Work
-	// These are from the latest round:
+	// The next fields are values from the latest round, not means.
 	Unsettled, RateUsed, BudgetUsed uint64
 
 	meanUnsettled, meanRepositories float64
 }
 
-// Work is what some workers did in each second: packets done, attempts failed, and seconds of leases held.
+// Work holds the per-second rates of a set of workers: packets done, attempts failed, and seconds of lease time.
 type Work struct{ Done, Failed, Busy float64 }
 
 func workOf(x *peerv1.SampledWork) Work {
@@ -28,7 +28,7 @@ func (w Work) plus(x Work, weight float64) Work {
 	return Work{w.Done + weight*x.Done, w.Failed + weight*x.Failed, w.Busy + weight*x.Busy}
 }
 
-// PacketSeconds returns the time that a done packet took, or 0 if none was done.
+// PacketSeconds returns the mean processing time per completed packet, or 0 if no packet was completed.
 func (w Work) PacketSeconds() float64 {
 	if w.Done == 0 {
 		return 0
@@ -77,7 +77,7 @@ func (r Rates) Outlook(waiting, inFlight uint64) (state string, catchUp time.Dur
 	}
 }
 
-// round has the groups whose figures are not all 0. It is nil for a gap.
+// round is one cluster-wide measurement. It omits groups whose rates are all 0. A nil round is a gap in the measurements.
 type round map[repository.GroupID]*Rates
 
 // newRound adds up the leaders' samples. It returns nil unless they cover each partition exactly once.
@@ -134,7 +134,7 @@ func (list rounds) measured() (n int) {
 	return n
 }
 
-// mean returns a group's means over the rounds that are not gaps. ok is false if there are none.
+// mean returns a group's mean rates over the measured rounds. ok is false if all rounds are gaps.
 func (list rounds) mean(id repository.GroupID) (mean Rates, ok bool) {
 	n := list.measured()
 	for _, r := range list {

@@ -19,7 +19,7 @@ import (
 
 const (
 	sampleInterval = 5 * time.Second
-	// askDelay lets the other nodes take their samples, which they do at the same moments.
+	// askDelay is the wait before a node collects the other nodes' samples, so that those nodes have finished sampling.
 	askDelay   = time.Second
 	askTimeout = 2 * time.Second
 	// minuteRounds is the number of rounds per minute. A minute with fewer than minRounds measured rounds is a gap.
@@ -32,23 +32,22 @@ const (
 	maxModels    = 4_000
 )
 
-// Group is what meta knows of a group's id.
+// Group holds meta's information about one consumer group.
 type Group struct {
-	Name            string // stored; empty if the group is deleted, or not known yet
+	Name            string // the stored name; empty if the group is deleted or not known yet
 	Deleted, Paused bool
 	MaxInFlight     uint64 // 0: no limit
 }
 
-// Config is what a Tracker needs from the rest of the node. The functions must not block, and all but Sample must
-// be safe for concurrent use.
+// Config holds a Tracker's dependencies. The functions must not block. All functions except Sample must be safe for concurrent use.
 type Config struct {
 	Partitions int
-	// Sample is delivery.FlowSampler.Sample.
+	// Sample measures the groups in the partitions that this node leads.
 	Sample func() *peerv1.SampleFlowsResponse
-	// Leaders selects this node, and the others that lead a partition. Others selects the other running nodes.
+	// Leaders returns this node and every other node that leads a partition. Others returns the other running nodes.
 	Leaders, Others func() peers.Nodes
 	Group           func(repository.GroupID) Group
-	// Disk and Dir locate the file.
+	// Disk and Dir are the file system and the folder of the history file.
 	Disk      storage.FS
 	Dir       string
 	WallClock func() time.Time
@@ -60,16 +59,16 @@ type Config struct {
 type Tracker struct {
 	cfg     Config
 	sample  atomic.Pointer[peerv1.SampleFlowsResponse]
-	lacking chan struct{} // capacity 1; other nodes may have minutes that this one lacks
+	lacking chan struct{} // wakes copyLoop to fetch missing minutes from other nodes; capacity 1
 
 	mu        sync.Mutex
-	rounds    rounds          // the last minuteRounds
+	rounds    rounds          // the latest rounds, at most minuteRounds of them
 	current   forecast.Minute // the minute in progress
 	inCurrent int             // the number of rounds in the current minute
 	afterGap  bool            // no minute has been measured since the start, or since a gap
-	idle      history         // of a group without any packet
+	idle      history         // the history that is shown for a group without any packets
 	histories map[repository.GroupID]*history
-	models    int // histories with a model
+	models    int // the number of histories that have a forecast model
 }
 
 // New returns the Tracker of a node.
@@ -83,7 +82,7 @@ func (t *Tracker) minuteNow() forecast.Minute {
 	return forecast.Minute(max(t.cfg.WallClock().Unix()/60, 1))
 }
 
-// Run loads the file, and measures until ctx ends. It then saves the file.
+// Run loads the saved histories, and measures until ctx ends. It then saves the histories.
 func (t *Tracker) Run(ctx context.Context) {
 	t.load()
 	var tasks sync.WaitGroup
@@ -114,7 +113,7 @@ func (t *Tracker) ask(ctx context.Context) round {
 	return newRound(slices.Collect(maps.Values(samples)), t.cfg.Partitions)
 }
 
-// addRound counts a round for the minute in progress, in which its samples began.
+// addRound adds a round to the current minute. It then ends that minute if the clock shows a different minute.
 func (t *Tracker) addRound(r round) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -163,7 +162,7 @@ func (t *Tracker) endMinute(next forecast.Minute) {
 	t.current, t.inCurrent = next, 0
 }
 
-// ensureHistory returns a group's history, or nil if it can have none.
+// ensureHistory returns a group's history, and creates it if necessary. It returns nil if the group is unknown or maxHistories is reached.
 func (t *Tracker) ensureHistory(id repository.GroupID) *history {
 	if t.histories[id] == nil && len(t.histories) < maxHistories {
 		if name := t.cfg.Group(id).Name; name != "" {

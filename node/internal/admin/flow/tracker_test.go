@@ -36,7 +36,7 @@ type node struct {
 	groups uint32
 	sample *peerv1.SampledFlow // nil: the partition has no leader
 	group  flow.Group
-	offset time.Duration // of the clock
+	offset time.Duration // added to the node's clock
 }
 
 func withNode(t *testing.T, test func(t *testing.T, n *node)) {
@@ -44,7 +44,7 @@ func withNode(t *testing.T, test func(t *testing.T, n *node)) {
 		n := &node{disk: vfs.NewMem(), groups: 1, group: flow.Group{Name: namespace.ID(200).Qualify("ci")}}
 		n.start()
 		defer func() { n.stop() }()
-		time.Sleep(2 * time.Second) // so that each call of run covers whole minutes
+		time.Sleep(2 * time.Second) // this offset makes each call of n.run cover whole minutes
 		test(t, n)
 	})
 }
@@ -90,7 +90,7 @@ func (n *node) run(minutes int, sample *peerv1.SampledFlow) {
 	time.Sleep(time.Duration(minutes) * time.Minute)
 }
 
-// demands returns the demand of each minute in a group's history, with -1 for none.
+// demands returns the demand of each minute in a group's history. A minute without a value yields -1.
 func (n *node) demands(id repository.GroupID) (list []float64) {
 	past, _ := n.History(id)
 	for _, m := range past {
@@ -103,7 +103,7 @@ func (n *node) demands(id repository.GroupID) (list []float64) {
 	return list
 }
 
-// sample is a load whose packets take two seconds each.
+// sample returns a measurement in which each packet takes two seconds.
 func sample(arrived, done float32, unsettled, repositories uint64) *peerv1.SampledFlow {
 	return &peerv1.SampledFlow{Arrived: arrived, Stable: &peerv1.SampledWork{Done: done, Busy: 2 * done}, Unsettled: unsettled, Repositories: repositories}
 }
@@ -111,16 +111,16 @@ func sample(arrived, done float32, unsettled, repositories uint64) *peerv1.Sampl
 func TestDemandDoesNotDependOnTheWorkers(t *testing.T) {
 	withNode(t, func(t *testing.T, n *node) {
 		n.run(1, sample(10, 10, 20, 20))   // enough workers
-		n.run(1, sample(10, 1, 500, 500))  // too few
-		n.run(1, sample(10, 0, 1100, 900)) // none
-		n.run(1, sample(10, 28, 20, 400))  // so many that they catch up
+		n.run(1, sample(10, 1, 500, 500))  // too few workers
+		n.run(1, sample(10, 0, 1100, 900)) // no workers
+		n.run(1, sample(10, 28, 20, 400))  // enough workers to clear the backlog
 		testkit.Equal(t, "demands", n.demands(1), []float64{20, 20, 20, 20})
 	})
 }
 
 func TestFewRepositoriesSpreadABurstOverTime(t *testing.T) {
 	withNode(t, func(t *testing.T, n *node) {
-		n.run(1, sample(5, 0.5, 270, 4)) // 600 seconds of work, and one worker
+		n.run(1, sample(5, 0.5, 270, 4)) // 600 seconds of work arrive for one worker
 		n.run(3, sample(0, 0.5, 200, 4))
 		testkit.Equal(t, "demands", n.demands(1), []float64{4, 4, 2, 0})
 	})
@@ -167,7 +167,7 @@ func TestTheHistoryOfADeletedGroupIsDropped(t *testing.T) {
 
 func TestHistoriesSurviveARestartAndADamagedFileIsDropped(t *testing.T) {
 	withNode(t, func(t *testing.T, n *node) {
-		const groups = 150 // several pages
+		const groups = 150 // enough groups to fill several pages
 		n.locked(func() { n.groups = groups })
 		n.run(2, sample(10, 10, 20, 20))
 		n.stop()
@@ -178,7 +178,7 @@ func TestHistoriesSurviveARestartAndADamagedFileIsDropped(t *testing.T) {
 		peak, _ := n.Peak(groups, flow.Horizon)
 		testkit.Equal(t, "forecast", math.Round(peak), 20)
 		r := rand.New(rand.NewPCG(1, 0))
-		const gzipHeader = 10 // it has a time, which no checksum covers
+		const gzipHeader = 10 // damage in the header may go unnoticed, because no checksum covers its timestamp
 		for i := range 20 {
 			n.stop()
 			damaged, at := append([]byte(nil), saved...), gzipHeader+r.IntN(len(saved)-gzipHeader)

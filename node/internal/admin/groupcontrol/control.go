@@ -199,7 +199,7 @@ func (c *Control) count(ctx context.Context, id repository.GroupID) (*count, err
 	return sum, nil
 }
 
-// askLeaders returns the count of each partition. After an error, some are empty or nil.
+// askLeaders returns the group's count in each partition. After an error, some counts are empty or nil.
 func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]*peerv1.CountGroupResponse, error) {
 	answers := make([]*peerv1.CountGroupResponse, len(c.cfg.Partitions))
 	remedy := "nothing has changed: see `status`, and try again"

@@ -7,8 +7,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Hold reports whether a group is held, or starts gradually after a hold. untilMs is 0 once the hold's time has passed.
-// It also reads the local replicas if a leader does not answer, or may be too old to report holds.
+// Hold reports whether a group is on hold, or is restarting gradually after a hold. untilMs is the end of the hold, or 0 if that time
+// has passed. Hold also reads the local replicas if a leader does not answer, or may run a version that does not report holds.
 func (c *Control) Hold(ctx context.Context, id repository.GroupID) (held bool, untilMs int64) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()

@@ -67,7 +67,7 @@ func (s *leaderService) count(ctx context.Context, q *peerv1.CountGroupRequest) 
 	return resp, err
 }
 
-// maxClockWaitMs limits how long a count or a mark waits for a time.
+// maxClockWaitMs limits how long CountGroup and MarkGroup wait for the clock to reach a given time.
 const maxClockWaitMs = 100
 
 func (s *leaderService) awaitTime(atMs int64) {

@@ -123,7 +123,7 @@ func applySettings(caller *access.Caller, k *peerv1.StoredKey, change *waystatio
 	default:
 		k.ExpiresMs = time.Now().Add(lifetime).UnixMilli()
 	}
-	k.PreviousUntilMs = previousUntilMs(k) // so that a later, longer expiry does not revive the old secret
+	k.PreviousUntilMs = previousUntilMs(k) // store the capped time, so that extending the key later does not revive the old secret
 	if !caller.Confined() {
 		return nil
 	}
@@ -137,7 +137,7 @@ func applySettings(caller *access.Caller, k *peerv1.StoredKey, change *waystatio
 	return nil
 }
 
-// previousUntilMs returns the end of a rotation's overlap. Both secrets expire with the key.
+// previousUntilMs returns when the previous secret of a rotated key expires. That is never later than the key's own expiry.
 func previousUntilMs(k *peerv1.StoredKey) int64 {
 	if k.GetExpiresMs() == 0 {
 		return k.GetPreviousUntilMs()

@@ -19,7 +19,7 @@ const (
 	maxGroupsPage     = 1000
 )
 
-// groupOrders has the values of ListGroupsRequest.by. Equal groups are sorted by name.
+// groupOrders maps each value of ListGroupsRequest.by to its comparison function. Ties are sorted by name.
 var groupOrders = map[string]func(a, b *waystationv1.Group) int{
 	"name":   func(_, _ *waystationv1.Group) int { return 0 },
 	"behind": compareBehind,

@@ -25,11 +25,11 @@ func tableLife(groups int, took time.Duration) time.Duration {
 // groupTable has all groups of a namespace with their counts and flow. Callers share it, so that many open
 // consoles cost as much as one. It is immutable once done is closed.
 type groupTable struct {
-	records []meta.ConsumerGroup // from before the count
+	records []meta.ConsumerGroup // meta's records of the groups, read before counting began
 	done    chan struct{}
-	staleAt time.Time // zero until done; guarded by Listings.mu
+	staleAt time.Time // when the table expires; zero until the table is filled; guarded by Listings.mu
 
-	sorted     map[string][]*waystationv1.Group // by the names in groupOrders
+	sorted     map[string][]*waystationv1.Group // the groups in each sort order, with the same keys as groupOrders
 	unanswered []uint32
 	err        error
 }
@@ -38,12 +38,12 @@ func (t *groupTable) isStale() bool { return !t.staleAt.IsZero() && !time.Now().
 
 func sameSettings(a, b meta.ConsumerGroup) bool { return a.ID == b.ID && a.Version == b.Version }
 
-// groupTable returns the table of the namespace of ctx. It always has the present groups and settings.
+// groupTable returns the table for the namespace in ctx. The counts may be cached, but the groups and their settings are always current.
 func (l *Listings) groupTable(ctx context.Context) (*groupTable, error) {
 	t, isNew := l.joinTable(namespace.FromContext(ctx).ID, l.cluster.GroupRecords(ctx))
 	if isNew {
 		began := time.Now()
-		t.err = l.fillTable(context.WithoutCancel(ctx), t) // other callers wait for it, and each step has a timeout
+		t.err = l.fillTable(context.WithoutCancel(ctx), t) // cancellation is ignored, because other callers also wait for the table
 		l.mu.Lock()
 		if t.staleAt = time.Now(); t.err == nil {
 			t.staleAt = t.staleAt.Add(tableLife(len(t.records), time.Since(began)))

@@ -80,10 +80,10 @@ func (l *Listings) countEverywhere(ctx context.Context) (counts map[string]*peer
 	return counts, l.unanswered(answered)
 }
 
-// workerCounts counts a group's healthy workers, and those whose breaker is open.
+// workerCounts counts a group's healthy workers, and its workers with an open circuit breaker.
 type workerCounts struct {
 	healthy, openBreakers uint32
-	byVariant             map[string]uint32 // the healthy ones; "": stable
+	byVariant             map[string]uint32 // the number of healthy workers in each variant; the key "" means the stable workers
 }
 
 // countWorkers counts the workers by group.

@@ -29,17 +29,16 @@ type Census interface {
 // namespace, and take and return plain names.
 type Cluster interface {
 	Groups(ctx context.Context) ([]*waystationv1.Group, error)
-	// GroupRecords returns meta's records of the same groups, with their stored names. It decodes nothing.
+	// GroupRecords returns meta's undecoded records of the groups in the namespace of ctx. The records have stored names.
 	GroupRecords(ctx context.Context) []meta.ConsumerGroup
 	// GroupID returns a group's id, or a refusal.
 	GroupID(ctx context.Context, name string) (repository.GroupID, error)
 	ListWorkers(ctx context.Context, q *waystationv1.ListWorkersRequest) (*waystationv1.ListWorkersResponse, error)
-	// Leaders selects this node, and the others that lead a partition.
+	// Leaders returns this node and every other node that leads a partition.
 	Leaders() peers.Nodes
 }
 
-// Listings lists groups and repositories, and serves the Listings of other nodes. It is safe for concurrent
-// use.
+// Listings lists groups and repositories. It also answers other nodes' requests for counts. It is safe for concurrent use.
 type Listings struct {
 	// Flows must be set before the first page of groups is asked for.
 	Flows *flow.Tracker

@@ -100,7 +100,7 @@ func mergeRankings(q *peerv1.RankReposRequest, answers map[identity.NodeID]*peer
 
 // RankRepos implements peerv1.PeerServer.
 func (l *Listings) RankRepos(ctx context.Context, q *peerv1.RankReposRequest) (*peerv1.RankReposResponse, error) {
-	q = proto.CloneOf(q) // the calls to the other nodes share it
+	q = proto.CloneOf(q) // copy q, because concurrent calls to other nodes read it
 	q.Limit = min(max(q.GetLimit(), 1), maxReposPage+1)
 	rows, partitions, err := l.census.Repos(ctx, q)
 	if err != nil {

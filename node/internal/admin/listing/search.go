@@ -21,7 +21,7 @@ import (
 const (
 	// searchTimeout is how long a node has for one step of a search.
 	searchTimeout = 10 * time.Second
-	// maxSearchedBytes limits each text of a search. No name or id is longer.
+	// maxSearchedBytes limits the length of each search term. No name or id is longer.
 	maxSearchedBytes = 1024
 )
 
@@ -67,7 +67,7 @@ func searchRequest(ctx context.Context, q *waystationv1.SearchRepositoriesReques
 		Namespace: uint32(namespace.FromContext(ctx).ID), Prefix: q.GetPrefix(), Contains: q.GetContains(), PacketId: q.GetPacketId(),
 		After: string(after), Limit: cmp.Or(q.GetLimit(), defaultReposPage),
 	}
-	if caller.LimitsRepos() && (q.GetPacketId() != "" || !caller.Has(access.Monitor)) { // monitor sees all names, as in ListRepositories
+	if caller.LimitsRepos() && (q.GetPacketId() != "" || !caller.Has(access.Monitor)) { // the monitor permission may see all repository names
 		req.Patterns = caller.Key().Stored.GetGrant().GetRepos()
 	}
 	return req, nil
@@ -75,7 +75,7 @@ func searchRequest(ctx context.Context, q *waystationv1.SearchRepositoriesReques
 
 // SearchRepos implements peerv1.PeerServer.
 func (l *Listings) SearchRepos(ctx context.Context, q *peerv1.SearchReposRequest) (*peerv1.SearchReposResponse, error) {
-	q = proto.CloneOf(q) // the calls to the other nodes share it
+	q = proto.CloneOf(q) // copy q, because concurrent calls to other nodes read it
 	q.Limit = min(max(q.GetLimit(), 1), maxReposPage)
 	return l.census.SearchRepos(ctx, q)
 }

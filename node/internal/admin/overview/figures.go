@@ -81,7 +81,7 @@ func (o *Overview) askNamespace(ctx context.Context, ns namespace.ID, since int6
 // restoreFrom is how many nodes are asked for old samples after a start. Each node has copies of all nodes' samples.
 const restoreFrom = 2
 
-// copySamples brings the history up to date.
+// copySamples fetches the other nodes' new samples into the history. It returns the nodes that did not answer.
 func (o *Overview) copySamples(ctx context.Context) (unanswered []string) {
 	ctx, cancel := o.cfg.Member.WithReportTimeout(ctx)
 	defer cancel()
@@ -139,5 +139,5 @@ func percentiles(c metric.Counts) *waystationv1.Percentiles {
 	return &waystationv1.Percentiles{P50: ms(0.5), P99: ms(0.99)}
 }
 
-// rounded keeps two decimals, so that an hour's JSON is short.
+// rounded rounds x to two decimals, to keep the JSON response small.
 func rounded(x float64) float64 { return math.Round(x*100) / 100 }

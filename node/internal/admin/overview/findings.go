@@ -25,16 +25,16 @@ const (
 	maxFindings     = 1000
 )
 
-// check is the result of asking all nodes once.
+// check holds the findings from one query to all nodes.
 type check struct {
-	findings []finding // the worst first
+	findings []finding // sorted by severity, the worst first
 	unknown  []string
 	atMs     int64
 }
 
 type finding struct {
 	*waystationv1.Finding
-	// withoutErrors, if set, is the reason for a caller that may not read the repository.
+	// withoutErrors is the finding's reason without the packets' error texts. If set, it is shown to callers that may not read the repository.
 	withoutErrors string
 }
 
@@ -56,7 +56,7 @@ func (o *Overview) ListFindings(ctx context.Context, q *waystationv1.ListFinding
 	caller, own := access.FromContext(ctx), namespace.FromContext(ctx).Name
 	out := &waystationv1.ListFindingsResponse{Unknown: c.unknown, CheckedAt: wire.TimestampOf(c.atMs)}
 	for _, f := range c.findings {
-		// A namespace's key sees only one cluster-wide finding, noLeader, because it stops the key's packets. DescribeCluster shows it too.
+		// A key limited to one namespace sees no cluster-wide finding except noLeader, because a missing leader also stops that namespace's packets.
 		if caller.Confined() && f.GetNamespace() != own && Kind(f.GetKind()) != noLeader {
 			continue
 		}

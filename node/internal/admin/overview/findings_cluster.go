@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The thresholds are those of deploy/prometheus/alerts.yaml.
+// These thresholds match the alerts in deploy/prometheus/alerts.yaml.
 const (
 	oldBackup   = 26 * time.Hour
 	slowReceipt = time.Second
@@ -78,7 +78,7 @@ func nodeFindings(n *waystationv1.Node, silent bool) (list []*waystationv1.Findi
 	return list
 }
 
-// localFindings returns what only this node knows.
+// localFindings returns the findings that only this node can detect.
 func (o *Overview) localFindings() []*waystationv1.Finding {
 	list := o.cfg.MachineFindings()
 	if receipts := o.history.receipts(o.cfg.Self, o.cfg.NowMs()-receiptsMs); receipts.Total() >= minReceipts {

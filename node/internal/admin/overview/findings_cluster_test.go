@@ -25,7 +25,7 @@ func TestFindingsOfADescribedNode(t *testing.T) {
 		{"up", []string{"clients"}, false, "node_insecure"},
 		{"draining", nil, false, "node_changing"},
 		{"disk full", nil, true, "node_problem"},
-		{"disk full", nil, false, ""}, // the node reports it in detail
+		{"disk full", nil, false, ""}, // a node that answers reports the full disk itself
 	} {
 		testkit.Equal(t, x.state, kindsOf(nodeFindings(&waystationv1.Node{State: x.state, Insecure: x.insecure}, x.silent)), x.want)
 	}

@@ -15,8 +15,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A group is behind once a packet has waited for behindMs, as in deploy/prometheus/alerts.yaml. While its backlog
-// grows, fallingMs is enough.
+// A group counts as behind once a packet has waited for behindMs, as in deploy/prometheus/alerts.yaml. While the backlog
+// is growing, the shorter threshold fallingMs applies.
 const behindMs, fallingMs = 5 * 60_000, 60_000
 
 var kindOfCause = map[diagnosis.Cause]Kind{
@@ -29,9 +29,9 @@ type groupCheck struct {
 	*check
 	namespace string
 	config    *repository.GroupConfig
-	seen      *peerv1.InspectedGroup // nil: it has no work
+	seen      *peerv1.InspectedGroup // nil if the group has no work
 	falling   bool
-	workers   []diagnosis.Worker // only if one of them is silent
+	workers   []diagnosis.Worker // the group's workers; set only if at least one worker is silent
 }
 
 func (c groupCheck) run() {
@@ -75,12 +75,12 @@ func (c groupCheck) run() {
 	if v := &c.config.Variant; v.Stopped != "" {
 		c.report(variantStopped, fmt.Sprintf("variant %q is stopped (%s)", v.Name, v.Stopped), "workers --group "+name)
 	}
-	if n := c.seen.GetDead(); n > uint64(counts[diagnosis.CauseBlocked]) { // otherwise each is reported as blocking
+	if n := c.seen.GetDead(); n > uint64(counts[diagnosis.CauseBlocked]) { // skip this finding if every dead letter is already reported as blocking
 		c.report(deadLetters, count(n, "packet was", "packets were")+" not processed successfully", "dead list --group "+name)
 	}
 }
 
-// waitingFor returns the first lane with one of the reasons, or nil.
+// waitingFor returns the first lane that waits for one of the given reasons, or nil.
 func waitingFor(lanes []*peerv1.InspectedLane, reasons ...diagnosis.Reason) *peerv1.InspectedLane {
 	for _, l := range lanes {
 		if slices.Contains(reasons, diagnosis.Reason(l.GetLane().GetStatus().GetReason())) {
@@ -98,7 +98,7 @@ func (c groupCheck) isBehind(oldest *peerv1.InspectedLane) bool {
 // extent describes how many more packets and repositories are stuck. repos counts the lanes with this problem, and l is the oldest.
 func (c groupCheck) extent(l *peerv1.InspectedLane, repos uint32) (text string) {
 	switch x := l.GetLane(); {
-	case causeOf(l) == diagnosis.CauseNoWorker: // only the first repositories are counted
+	case causeOf(l) == diagnosis.CauseNoWorker: // report packets instead, because the count of repositories is incomplete
 		return "The group has " + count(c.seen.GetUnsettled(), "unsettled packet.", "unsettled packets.")
 	case causeOf(l) != diagnosis.CauseParked && x.GetWaiting() > 1:
 		text = atLeast(x.GetWaitingCapped()) + count(x.GetWaiting()-1, "more packet waits", "more packets wait") + " behind it."

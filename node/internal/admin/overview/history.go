@@ -14,12 +14,12 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// history has the last hour's samples of all nodes. With these copies, the hour survives the restart or the
+// history holds all nodes' samples of the last hour. Every node keeps a copy, so that the samples survive the restart or
 // loss of a node. A sample does not change once it is added. The zero value is empty.
 type history struct {
 	mu       sync.Mutex
 	byNode   map[identity.NodeID][]*peerv1.Sample // sorted by time
-	restored bool                                 // another node has sent its copies
+	restored bool                                 // true once another node has sent its copy of all nodes' samples
 }
 
 func compareTime(s *peerv1.Sample, atMs int64) int { return cmp.Compare(s.GetAtMs(), atMs) }
@@ -64,7 +64,7 @@ func (h *history) read(afterMs int64, want func(identity.NodeID) bool) (list []*
 	return list
 }
 
-// nextRequest returns the request for the samples that are missing from a node.
+// nextRequest builds the request to the given node for the samples that h does not have yet.
 func (h *history) nextRequest(node identity.NodeID, mayRestore bool) *peerv1.ReadSamplesRequest {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -99,7 +99,7 @@ func (h *history) receipts(node identity.NodeID, afterMs int64) (sum metric.Coun
 // maxNamespaces limits the namespaces in one step, so that an hour of samples takes at most about 20 MB.
 const maxNamespaces = 2000
 
-// namespaceHistory has this node's samples by namespace. Those are too many to copy to other nodes.
+// namespaceHistory holds this node's samples for each namespace. They are not copied to other nodes, because there are too many.
 type namespaceHistory struct {
 	mu    sync.Mutex
 	steps []namespaceStep // oldest first
@@ -108,13 +108,13 @@ type namespaceHistory struct {
 type namespaceStep struct {
 	idle    *peerv1.Sample          // the sample of any namespace without traffic or waiting packets
 	encoded map[namespace.ID][]byte // for each busy namespace, the fields to merge into the idle sample
-	capped  bool                    // some busy namespaces are missing
+	capped  bool                    // true if busy namespaces were omitted because of maxNamespaces
 }
 
 func (h *namespaceHistory) add(idle *peerv1.Sample, busy map[namespace.ID]*peerv1.Sample) {
 	step := namespaceStep{idle, map[namespace.ID][]byte{}, len(busy) > maxNamespaces}
 	for _, ns := range slices.Sorted(maps.Keys(busy))[:min(len(busy), maxNamespaces)] {
-		step.encoded[ns], _ = proto.Marshal(busy[ns]) // it has only numbers
+		step.encoded[ns], _ = proto.Marshal(busy[ns]) // cannot fail, because a sample contains only numbers
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -127,7 +127,7 @@ func (h *namespaceHistory) read(ns namespace.ID, afterMs int64) (list []*peerv1.
 	for _, step := range h.steps {
 		if b, busy := step.encoded[ns]; step.idle.GetAtMs() > afterMs && (busy || !step.capped) {
 			s := proto.CloneOf(step.idle)
-			_ = proto.UnmarshalOptions{Merge: true}.Unmarshal(b, s) // add has encoded it
+			_ = proto.UnmarshalOptions{Merge: true}.Unmarshal(b, s) // cannot fail, because b comes from proto.Marshal
 			list = append(list, s)
 		}
 	}

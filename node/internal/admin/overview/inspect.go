@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// watchWait is how long a node waits for a new reading of its partitions before it uses the previous one.
+// watchWait is how long a node waits for a new scan of its partitions. After that time it uses the previous scan.
 const watchWait = 500 * time.Millisecond
 
 // candidate is a lane that may be reported.
@@ -94,8 +94,8 @@ func oldestOfEachCause(all []candidate, limit int) (kept []candidate) {
 	return kept
 }
 
-// explain diagnoses the lanes and adds them to their groups. It skips lanes in work unless they are old or had to wait,
-// because a busy cluster always has such lanes, and a diagnosis may ask all nodes for their workers.
+// explain diagnoses the lanes and adds them to their groups. It skips a lane that is being processed, unless its packet is old
+// or waited long for the lease. A busy cluster always has such lanes, and diagnosing them may need a request to every node.
 func (o *Overview) explain(ctx context.Context, lanes []candidate, now int64, groups inspectedGroups) {
 	lanes = slices.DeleteFunc(lanes, func(c candidate) bool {
 		return c.cause == diagnosis.CauseInWork && now-c.sinceMs < behindMs && c.LeasedMs-c.sinceMs < fallingMs

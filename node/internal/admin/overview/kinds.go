@@ -109,7 +109,7 @@ var kinds = []kindInfo{
 	{upgradePending, notice, "The upgrade is not finished", "Upgrade the cluster once you no longer need to go back to the previous version."},
 }
 
-// rank returns a kind's place in kinds. The kinds of a newer node come last.
+// rank returns the index of k in kinds. An unknown kind, which a newer node may send, ranks last.
 func rank(k Kind) int {
 	if at := slices.IndexFunc(kinds, func(x kindInfo) bool { return x.kind == k }); at >= 0 {
 		return at
@@ -117,7 +117,7 @@ func rank(k Kind) int {
 	return len(kinds)
 }
 
-// NewFinding returns a finding without a subject. reason becomes a sentence.
+// NewFinding returns a finding without a subject. It capitalizes the reason and adds a full stop.
 func NewFinding(k Kind, reason, command string) *waystationv1.Finding {
 	x := kinds[rank(k)]
 	return &waystationv1.Finding{Kind: string(k), Severity: x.severity, Title: x.title, Reason: sentence(reason), Remedy: x.remedy, Command: command}

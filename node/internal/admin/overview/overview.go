@@ -53,37 +53,37 @@ type Config struct {
 	NowMs func() int64
 }
 
-// Overview serves ListFindings, ListStuckRepositories and GetFigures, and the Overviews of other nodes. It is safe
-// for concurrent use. Without Run it has no figures.
+// Overview serves ListFindings, ListStuckRepositories and GetFigures, and answers the related requests of other nodes. It
+// collects figures only while Run is running. It is safe for concurrent use.
 type Overview struct {
 	cfg Config
 
 	checks  shared[struct{}, *check]
 	stuck   shared[repository.GroupID, *inspection]
-	fetches shared[int64, []string] // by step: the nodes that did not answer
+	fetches shared[int64, []string] // for each sampling step, the nodes that did not send their samples
 
 	history          history
 	namespaceHistory namespaceHistory
 }
 
 const (
-	// shareFor is how long callers share an answer. A check of many groups with work costs more, and is shared longer.
+	// shareFor is how long an answer is cached. The time grows with the number of groups that have work, because their check costs more.
 	shareFor, sharePerGroup, maxShare = 2 * time.Second, 10 * time.Millisecond, 10 * time.Second
-	// askTimeout is how long a node has to answer. It may wait for its watch, and then for the list of workers.
+	// askTimeout is how long a node has to answer. The node may first wait for a scan of its partitions, and then for the list of workers.
 	askTimeout = watchWait + member.ReportTimeout + 500*time.Millisecond
 )
 
 // New returns the Overview of a node.
 func New(c Config) *Overview { return &Overview{cfg: c} }
 
-// running selects this node, and the others that lead or have sent a heartbeat lately. Asking a node that is known
-// to be away would only delay the answer.
+// running returns this node, the partition leaders, and the nodes that sent a heartbeat recently. It omits the other
+// nodes, because waiting for them would only delay the answer.
 func (o *Overview) running() peers.Nodes {
 	m := o.cfg.Member
 	return m.Select(slices.AppendSeq(m.Leaders().IDs, maps.Keys(m.Contact().Heard))...)
 }
 
-// missing returns the names of the members that are not in answers.
+// missing returns the names of the members that did not answer.
 func missing[A any](m *member.Member, answers map[identity.NodeID]A) (names []string) {
 	for _, id := range m.All().IDs {
 		if _, ok := answers[id]; !ok {

@@ -17,11 +17,11 @@ const (
 	stepMs          = 5000
 	namespaceStepMs = 6 * stepMs
 	historyMs       = 60 * 60_000
-	// copyEvery is how often a node copies the others' samples while nobody asks for figures.
+	// copyEvery is how often a node copies the other nodes' samples when no client requests figures.
 	copyEvery = 30 * time.Second
 )
 
-// Run takes this node's samples and copies those of the others, until ctx ends.
+// Run takes this node's samples and copies the other nodes' samples, until ctx ends.
 func (o *Overview) Run(ctx context.Context) {
 	var copying sync.WaitGroup
 	defer copying.Wait()
@@ -38,18 +38,18 @@ func (o *Overview) Run(ctx context.Context) {
 	}
 }
 
-// sampler has the totals at the previous sample.
+// sampler remembers the counters' values at the previous sample, so that it can compute the differences.
 type sampler struct {
 	*Overview
 	lastMs            int64
 	receipts          metric.Counts
 	refusals          uint64
-	waited, processed map[string]metric.Counts // by group
-	terms             []uint64                 // by partition; 0: not led
+	waited, processed map[string]metric.Counts // the histograms of each group's waiting and processing times
+	terms             []uint64                 // the raft term of each partition, or 0 if this node is not its leader
 
-	open    map[namespace.ID]*peerv1.Sample // of the namespaces' current step
-	openLed uint32                          // the fewest partitions led during that step
-	openGap bool                            // a sample of that step is missing
+	open    map[namespace.ID]*peerv1.Sample // each namespace's unfinished sample for the current step
+	openLed uint32                          // the lowest number of partitions that this node led during the current step
+	openGap bool                            // true if a sample of the current step is missing
 }
 
 func (s *sampler) sample(ctx context.Context, at int64) {
@@ -57,9 +57,9 @@ func (s *sampler) sample(ctx context.Context, at int64) {
 	s.countTraffic(total)
 	s.countCluster(total)
 	s.findOldest(ctx, total)
-	s.cfg.Relay.FullRepositories() // makes room for newer ones
+	s.cfg.Relay.FullRepositories() // called only to drop the old entries from the relay's list of full repositories
 
-	// After a pause of the process, the counts belong to several steps.
+	// If the process was paused, the counts cover several steps, so the sample counts as a gap.
 	gap := s.lastMs != 0 && at != s.lastMs+stepMs
 	if !gap {
 		s.history.add(s.cfg.Self, total)

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// shared computes a value once for all callers that ask while it is computed, or for a while afterwards. Callers
-// must not change the value. The zero value is ready.
+// shared is a cache in which concurrent callers share one computation of a value. Callers must not change the value. The
+// zero value is ready for use.
 type shared[K comparable, V any] struct {
 	mu    sync.Mutex
 	byKey map[K]*sharedValue[V]
@@ -19,7 +19,7 @@ type shared[K comparable, V any] struct {
 type sharedValue[V any] struct {
 	value V
 	done  chan struct{}
-	until time.Time // zero while the value is computed; guarded by shared.mu
+	until time.Time // when the value expires; zero during the computation; guarded by shared.mu
 }
 
 // get runs compute on the first caller's goroutine. compute returns the value and how long to cache it. It needs its

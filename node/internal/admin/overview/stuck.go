@@ -23,18 +23,18 @@ import (
 const (
 	defaultStuck = 20
 	maxStuck     = 100
-	// maxAnswerBytes is enough for a lane of each cause in 10,000 groups.
+	// maxAnswerBytes limits a node's response. It is enough for 10,000 groups that each report one stuck lane per cause.
 	maxAnswerBytes = 64 << 20
 )
 
 // inspection is the merged answers to Inspect.
 type inspection struct {
 	answers    map[identity.NodeID]*peerv1.InspectResponse
-	groups     inspectedGroups // each with its lanes in the order of ListStuckRepositories
-	unanswered []uint32        // partitions
+	groups     inspectedGroups // each group's lanes are sorted by compareLanes
+	unanswered []uint32        // the partitions for which no leader answered
 }
 
-// add adds a node's part of a group.
+// add merges one node's report about a group into the totals.
 func (groups inspectedGroups) add(x *peerv1.InspectedGroup) {
 	g := groups.of(repository.GroupID(x.GetId()))
 	g.Unsettled, g.Dead, g.OpenBreakers = g.Unsettled+x.GetUnsettled(), g.Dead+x.GetDead(), g.OpenBreakers+x.GetOpenBreakers()
@@ -62,7 +62,7 @@ func (o *Overview) inspectEverywhere(ctx context.Context, q *peerv1.InspectReque
 	}
 	for _, g := range x.groups {
 		slices.SortFunc(g.Lanes, compareLanes)
-		// Two nodes report a partition whose leadership has just moved.
+		// Remove duplicates, because both the old and the new leader may report a partition after a leader change.
 		g.Lanes = slices.CompactFunc(g.Lanes, func(a, b *peerv1.InspectedLane) bool { return compareLanes(a, b) == 0 })
 	}
 	return x
@@ -120,7 +120,7 @@ func (o *Overview) ListStuckRepositories(ctx context.Context, q *waystationv1.Li
 		}
 	}
 	if n := len(out.Repos); n > 0 && out.Repos[n-1].GetCause() == string(diagnosis.CauseNoWorker) && listed < g.GetUnsettled() {
-		out.More = true // only the front of the queue was read
+		out.More = true // more repositories may exist, because only the front of the queue was read
 	}
 	return out, nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/shell"
 )
 
-// LeavingWarnings returns a warning for each node that the cluster needs to survive the loss of a zone, even after the node's replicas have moved.
+// LeavingWarnings returns a warning for each node whose departure would leave the cluster unable to survive a zone's loss, even after replicas have moved.
 func (s *Survey) LeavingWarnings() map[identity.NodeID]string {
 	// Placement treats the nodes of one zone alike, so only one node of each kind is evaluated.
 	type kind struct {
@@ -30,8 +30,8 @@ func (s *Survey) LeavingWarnings() map[identity.NodeID]string {
 	return warnings
 }
 
-// fatalWithout returns the zones whose loss becomes fatal if n leaves, provided that no loss is fatal while n is active. It
-// ignores a current drain of n. It checks two cases: the other nodes that are down all return, or all stay down.
+// fatalWithout returns the zones whose loss would stop the cluster after n has left. It reports them only if the cluster survives every
+// zone's loss with n active, ignoring any drain of n. It checks two cases: the other nodes that are down all return, or all stay down.
 func (s *Survey) fatalWithout(n *meta.Node) []string {
 	var down []identity.NodeID
 	running := map[string]int{}
@@ -55,7 +55,7 @@ func (s *Survey) fatalWithout(n *meta.Node) []string {
 	return nil
 }
 
-// viewWith returns a copy of the view in which a node has another state.
+// viewWith returns a copy of the view in which the given node has the given state.
 func (s *Survey) viewWith(id identity.NodeID, state meta.NodeState) *meta.View {
 	v := *s.View
 	v.Nodes = slices.Clone(v.Nodes)

@@ -10,11 +10,11 @@ import (
 // links records the pairs of running nodes that have no direct connection. Such a pair communicates through a third
 // node, and so depends on the third node's zone. In the zero value all nodes are connected.
 type links struct {
-	broken  map[[2]identity.NodeID]bool // in both orders
+	broken  map[[2]identity.NodeID]bool // each pair is stored as both {a, b} and {b, a}
 	running []meta.Node
 }
 
-// surveyLinks counts a link as broken if one end reports round trips, but none to the other end. Older nodes report no round trips.
+// surveyLinks counts a link as broken if one node's list of round trips omits the other node. It ignores empty lists, which older versions send.
 func (s *Survey) surveyLinks() links {
 	l := links{broken: map[[2]identity.NodeID]bool{}}
 	l.running = slices.DeleteFunc(slices.Clone(s.members), func(n meta.Node) bool { return s.Reports[n.ID] == nil })

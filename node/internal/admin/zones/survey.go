@@ -4,7 +4,7 @@
 // A raft group survives the loss of a zone if its voters in the other zones are a majority and reach each other. Voters that are
 // down or behind do not count. Voters on nodes without a zone do not count either, because their location is unknown.
 //
-// survey.go counts, verdict.go explains, and leaving.go looks ahead to a node's drain or removal.
+// survey.go counts the voters, verdict.go explains the result, and leaving.go predicts the effect of a node's drain or removal.
 package zones
 
 import (
@@ -24,15 +24,15 @@ type Survey struct {
 	member.CopyCounter
 	replication int
 	members     []meta.Node // sorted by name
-	groups      []raftGroup // meta first
+	groups      []raftGroup // meta, followed by the partitions
 	links       links
 }
 
 type raftGroup struct {
 	leader *voter // nil without a leader
 	voters []voter
-	// quorums are the sets of voters of which the group needs a majority. There are several while its voters change,
-	// and none without a leader.
+	// quorums are the voter sets in which the group needs a majority. There are several sets during a change of voters. The
+	// list is empty if the group has no leader.
 	quorums [][]voter
 	links   links
 }
@@ -43,7 +43,7 @@ type voter struct {
 	current bool
 }
 
-// Names returns the zones of the nodes, sorted, and without the empty one.
+// Names returns the sorted names of the nodes' zones. It skips nodes without a zone.
 func Names(nodes []meta.Node) (names []string) {
 	for _, n := range nodes {
 		if n.Zone != "" {

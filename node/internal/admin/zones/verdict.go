@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// enough is the minimum number of zones, and of voters, that keeps a majority when one is lost.
+	// enough is the minimum number of zones or voters with which a majority survives a single loss.
 	enough = 3
 	// maxNamed limits the zones or nodes that a text lists.
 	maxNamed = 5
@@ -36,7 +36,7 @@ func wouldNotSurvive(zones []string) string {
 	return "would not survive the loss of zone " + listed(zones, "or")
 }
 
-// layoutFaults returns the causes that remain when all nodes are up and current.
+// layoutFaults returns the reasons why the cluster would not survive a zone's loss even if all nodes were running and up to date.
 func (s *Survey) layoutFaults() (faults []string) {
 	if names := s.nodesWhere(func(n *meta.Node) bool { return n.Zone == "" && n.State != meta.NodeDraining }); names != "" {
 		faults = append(faults, "a node without a zone may be lost with any zone: restart "+names+" with --zone")
@@ -69,7 +69,7 @@ func smallestZone(nodes []meta.Node) string {
 	return slices.MinFunc(Names(nodes), func(a, b string) int { return cmp.Compare(size[a], size[b]) })
 }
 
-// nodeFaults returns the causes that end when the nodes are back.
+// nodeFaults returns the temporary reasons why the cluster would not survive a zone's loss, such as nodes that are down or behind.
 func (s *Survey) nodeFaults() (faults []string) {
 	behind, leaderless := map[identity.NodeID]bool{}, 0
 	for _, g := range s.groups {

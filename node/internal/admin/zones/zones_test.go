@@ -66,7 +66,7 @@ func (c *cluster) draining(name string) *cluster {
 	return c
 }
 
-// cut lets a node report round trips to all nodes but one.
+// cut simulates a broken link: the first node reports round trips to all nodes except the second node.
 func (c *cluster) cut(from, to string) *cluster {
 	for _, n := range c.view.Nodes {
 		if n.Name != from && n.Name != to {
@@ -93,7 +93,7 @@ func TestVerdict(t *testing.T) {
 		{newCluster(abc, abc, abc).with(func(c *cluster) { c.reports[idOf("c1")].Groups[1].Commit-- }), not + "a or b: voters on c1 are behind"},
 		{newCluster(abc, abc, abc).with(func(c *cluster) { c.reports[idOf("b1")].State = "draining" }), not + "a or c: voters on b1 are behind or restarting"},
 		{newCluster(abc, abc, abc).cut("c1", "a1"), not + "b: a direct link is missing between a1 and c1: repair the network"},
-		{newCluster(five, abc, abc).cut("c1", "a1"), survives}, // through a2
+		{newCluster(five, abc, abc).cut("c1", "a1"), survives}, // c1 still reaches a1 through a2
 		{newCluster("a1 a2 a3", "a1 a2 a3", "a1 a2 a3"), not + "a: it takes three zones: add nodes in two more"},
 		{newCluster("a1 a2 b1 b2", "a1 a2 b1", "b1 b2 a1"), not + "a or b: two zones are never enough, because one of them holds the majority: add a node in a third zone"},
 		{newCluster(abc, "a1", "a1").draining("c1"), not + "a: two zones are never enough, because one of them holds the majority: add a node in a third zone, or undo the drain of c1"},

@@ -16,7 +16,7 @@ import (
 type Relay struct {
 	// Hold makes offered packets wait until Release is called.
 	Hold bool
-	// Refuse, unless nil, is the answer to valid packets. Refusals, unless 0, limits how many packets are refused.
+	// If Refuse is set, valid packets are refused with it. If Refusals is not 0, only that many packets are refused.
 	Refuse   *refuse.Refusal
 	Refusals int
 	// Taken are the accepted packets, and Freed counts the released frames.

@@ -112,7 +112,7 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		head.LogTimeMs = repository.Read(p, (*repository.View).LogTime)
 		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
 	}
-	switch { // an earlier version must refuse records that it would misread
+	switch { // choose the format by feature level, so that older versions refuse records that they would misread
 	case level >= repository.LevelCombined:
 		head.Format = storage.CombinedStateFormat
 	case level >= repository.LevelPacked:

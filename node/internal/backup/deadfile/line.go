@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The reasons in a node's file of lost packets. The sender of an unconfirmed one may have received no receipt.
+// These reasons appear in a node's file of lost packets. The sender of an unconfirmed packet may not have received a receipt.
 const (
 	ReasonLost        = "lost"
 	ReasonUnconfirmed = "unconfirmed"
@@ -36,7 +36,7 @@ type Line struct {
 	Traceparent     string            `json:"traceparent,omitempty"`
 	Cost            uint32            `json:"cost,omitempty"`
 	Unordered       bool              `json:"unordered,omitempty"`
-	IDByContent     bool              `json:"id_by_content,omitempty"` // an import uses it only if the line gets no id
+	IDByContent     bool              `json:"id_by_content,omitempty"` // an import uses this field only if the packet gets no other id
 	Depth           uint32            `json:"depth,omitempty"`         // an imported packet starts at depth 0
 
 	ClusterID string    `json:"cluster_id,omitempty"`
@@ -61,7 +61,7 @@ type Failure struct {
 	WorkerVersion string    `json:"worker_version,omitempty"`
 }
 
-// LineOf returns a line with the fields of a packet. It shares the content and the metadata.
+// LineOf returns a line with the fields of a packet. It does not copy the content or the metadata.
 func LineOf(p *waystationv1.CodePacket) Line {
 	l := Line{
 		RepoID: p.GetRepoId(), PacketID: p.GetPacketId(), Content: p.GetContent(), Metadata: p.GetMetadata(),
@@ -75,7 +75,7 @@ func LineOf(p *waystationv1.CodePacket) Line {
 	return l
 }
 
-// Packet returns the line's packet. The error names an unknown priority or encoding.
+// Packet returns the line's packet. It fails if the priority or the encoding is unknown.
 func (l *Line) Packet() (client.Packet, error) {
 	priority, priorityErr := valueOf("priority", l.Priority, wire.PriorityNames())
 	encoding, encodingErr := valueOf("content_encoding", l.ContentEncoding, wire.EncodingNames())

@@ -9,10 +9,10 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Origin is where the dead letters of an export come from.
+// Origin identifies the source of exported dead letters.
 type Origin struct{ ClusterID, Namespace, Group string }
 
-// Write writes one line. line has the fields of the packet, and d says why it is dead.
+// Write writes one export line, which combines the packet's fields in the given Line with the failure details in d.
 func (o Origin) Write(w io.Writer, line Line, d *waystationv1.DeadLetter) error {
 	line.RepoID, line.ClusterID, line.Group = d.GetRepoId(), o.ClusterID, o.Group
 	line.Sequence, line.FirstSequence, line.Reason, line.Attempts = d.GetSequence(), d.GetFirstSequence(), d.GetReason(), d.GetAttempts()

@@ -36,13 +36,13 @@ type Config struct {
 	PieceBytes int
 	// RetryDelay is the pause before the first repetition of a request. It doubles with each further one.
 	RetryDelay time.Duration
-	// MaxAttempts is how often a request that fails temporarily is sent; 0 means six times.
+	// MaxAttempts limits the attempts for a request that fails temporarily; 0 means six attempts.
 	MaxAttempts int
 	// Transport sends all requests, also those for credentials; nil means a transport with RootCAs
 	// and the environment's proxy.
 	Transport http.RoundTripper
 
-	issuer issuer // replaces the keys above unless it is nil
+	issuer issuer // if set, supplies temporary credentials instead of the keys above
 }
 
 // DefaultConfig returns a Config that lacks the bucket and the credentials.
@@ -99,7 +99,7 @@ func (c *Config) baseURL() (*url.URL, error) {
 	endpoint := strings.TrimRight(c.Endpoint, "/")
 	switch {
 	case endpoint != "":
-	case !regexp.MustCompile(`^[a-z0-9-]+$`).MatchString(c.Bucket): // Amazon's certificate covers one label of a host name
+	case !regexp.MustCompile(`^[a-z0-9-]+$`).MatchString(c.Bucket): // Amazon's wildcard certificate does not match a bucket name with dots
 		endpoint = "https://" + amazonHost("s3", c.Region)
 	default:
 		endpoint = "https://{bucket}." + amazonHost("s3", c.Region)

@@ -18,7 +18,7 @@ const (
 	eksAgentIPv6 = "fd00:ec2::23"
 )
 
-// onThisMachine reports whether a host is an agent or loopback, so that a token may reach it without TLS.
+// onThisMachine reports whether the host is loopback or a local credentials agent. A token may be sent to such a host without TLS.
 func onThisMachine(host string) bool {
 	ip, _ := netip.ParseAddr(host)
 	return host == "localhost" || ip.IsLoopback() || host == ecsAgent || host == eksAgent || ip.String() == eksAgentIPv6
@@ -69,7 +69,7 @@ func (containerAgent) parse(body []byte, refusal *Error) credentials.Credentials
 		Code, Message                       string
 	}
 	if json.Unmarshal(body, &answer) != nil {
-		refusal.Message = string(body[:min(len(body), 300)]) // the agent of EKS refuses in plain text
+		refusal.Message = string(body[:min(len(body), 300)]) // the EKS agent sends its errors as plain text
 		return credentials.Credentials{}
 	}
 	refusal.Code, refusal.Message = answer.Code, answer.Message

@@ -32,8 +32,8 @@ type issued struct {
 	renewAt time.Time
 }
 
-// issuerError is a failure to get credentials. It hides its cause from errors.Is: a token file
-// that does not exist must not be taken for an object that does not exist.
+// issuerError is a failure to get credentials. It hides its cause from errors.Is, so that a missing token file is not
+// mistaken for a missing object.
 type issuerError struct {
 	text      string
 	temporary bool
@@ -76,7 +76,7 @@ func (b *Bucket) fetchCredentials(ctx context.Context) (credentials.Credentials,
 	r, err := b.send(q)
 	if err != nil {
 		if e, ok := errors.AsType[*url.Error](err); ok {
-			err = e.Err // without the URL, whose path is a secret in ECS
+			err = e.Err // drop the URL from the error, because on ECS its path is a secret
 		}
 		return fail(err, temporary(err))
 	}

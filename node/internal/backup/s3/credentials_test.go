@@ -50,7 +50,7 @@ func (m *inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// config reads variables that are written as "NAME=value NAME=value", without AWS_. The last value counts.
+// config builds a Config from variables written as "NAME=value NAME=value", without the prefix AWS_. A repeated name uses its last value.
 func (m *inMemory) config(variables string) (s3.Config, error) {
 	env := map[string]string{}
 	for pair := range strings.SplitSeq(variables, " ") {
@@ -150,7 +150,7 @@ func TestRefusedCredentialsNameTheCause(t *testing.T) {
 	} {
 		m.urls = nil
 		m.writeToken(t, c.token)
-		// Delete succeeds for a missing object, so it would reveal a missing token file being mistaken for a missing object.
+		// Delete ignores a missing object. It would therefore wrongly succeed if a missing token file were mistaken for a missing object.
 		err := m.open(t, c.variables).Delete(t.Context(), "k")
 		if text := fmt.Sprint(err); !strings.Contains(text, c.want) || strings.Contains(text, "hunter2") || errors.Is(err, fs.ErrNotExist) || len(m.urls) > 1 {
 			t.Errorf("%+v: %v after %q", c, err, m.urls)
@@ -222,7 +222,7 @@ func TestTemporaryFailuresOfCredentialsAreRepeated(t *testing.T) {
 		case 1:
 			w.WriteHeader(http.StatusBadRequest)
 			fmt.Fprint(w, "<ErrorResponse><Error><Code>IDPCommunicationError</Code></Error></ErrorResponse>")
-		case 3: // earlier than our clock says
+		case 3: // the service reports the token as expired before the client's clock does
 			s3test.Refuse(w, http.StatusBadRequest, "ExpiredToken")
 		default:
 			return false

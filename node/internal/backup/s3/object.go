@@ -19,8 +19,7 @@ func (b *Bucket) Put(ctx context.Context, key string, data []byte) error {
 	return b.wrap("write", key, err)
 }
 
-// Delete deletes an object, which need not exist. A bucket with versioning only hides the object, so
-// Object Lock does not prevent that.
+// Delete deletes an object, which need not exist. It also succeeds with Object Lock, because a bucket with versioning only hides the object.
 func (b *Bucket) Delete(ctx context.Context, key string) error {
 	r, err := b.do(ctx, request{method: http.MethodDelete, key: key})
 	if errors.Is(err, fs.ErrNotExist) {

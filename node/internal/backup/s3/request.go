@@ -26,7 +26,7 @@ const (
 	// requestTimeout limits one attempt. It is enough for a piece of 16 MiB at 60 KB/s.
 	requestTimeout  = 5 * time.Minute
 	defaultAttempts = 6
-	// maxRetryDelay limits the pause between two attempts, also if the service asks for a longer one.
+	// maxRetryDelay limits the pause between two attempts, even if the service asks for a longer pause.
 	maxRetryDelay = time.Minute
 	// maxAnswerBytes limits an answer that is not a piece of an object.
 	maxAnswerBytes = 16 << 20
@@ -50,7 +50,7 @@ type response struct {
 func (b *Bucket) do(ctx context.Context, q request) (response, error) {
 	for attempt, delay := 1, b.cfg.RetryDelay; ; attempt, delay = attempt+1, 2*delay {
 		r, err := b.attempt(ctx, q)
-		// The service's clock may be ahead of ours, so that credentials expire before we renew them.
+		// Credentials can expire before their planned renewal if the service's clock is ahead of the local clock.
 		expired := b.cfg.issuer != nil && hasCode(err, "ExpiredToken")
 		if expired {
 			b.issued.Store(nil)

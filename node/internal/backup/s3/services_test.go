@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/node/internal/backup/s3/s3test"
 )
 
-// These tests imitate what particular services do.
+// These tests imitate the behaviour of particular S3 services.
 
-// MinIO treats the prefix as a whole key. Other services may allow listing only with the prefix.
+// When MinIO lists uploads, it treats the prefix as a complete key. Other services may refuse a listing without a prefix.
 func TestUploadsAreAbortedWithoutAListByPrefix(t *testing.T) {
 	s := s3test.Start(t)
 	b := open(t, s.Config())

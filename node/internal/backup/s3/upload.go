@@ -29,7 +29,7 @@ type Upload struct {
 	key    string
 	id     string // empty until the first part is sent
 	parts  []uploadedPart
-	sent   int64 // the size of the parts
+	sent   int64 // the total size of the uploaded parts
 	buffer []byte
 }
 
@@ -112,7 +112,7 @@ func (u *Upload) complete() error {
 		return err
 	}
 	_, err = u.bucket.do(u.ctx, request{method: http.MethodPost, key: u.key, query: url.Values{"uploadId": {u.id}}, body: list})
-	// An attempt whose answer was lost may have completed the upload. MinIO refuses to do it again.
+	// An earlier attempt may have completed the upload although its response was lost. MinIO then answers the retry with NoSuchUpload.
 	if hasCode(err, "NoSuchUpload") && u.objectExists() {
 		return nil
 	}

@@ -19,7 +19,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// readAll follows the offsets of one part of the first packet of acme/api.
+// readAll reads one part of packet 1 in acme/api, page by page, and returns the joined text.
 func (a *agent) readAll(part, field string, offset any) (text string) {
 	a.t.Helper()
 	for offset != nil {
@@ -29,7 +29,7 @@ func (a *agent) readAll(part, field string, offset any) (text string) {
 	return text
 }
 
-// awkwardText has characters of all lengths, and those that JSON escapes.
+// awkwardText returns a text with UTF-8 characters of every byte length, and with characters that JSON escapes.
 func awkwardText(characters int) string {
 	random, alphabet := rand.New(rand.NewPCG(1, 2)), []rune("a<\"\\\n\x1bä語😀\u2028")
 	text := make([]rune, characters)
@@ -98,7 +98,7 @@ func TestContents(t *testing.T) {
 	})
 }
 
-// A node decodes contents for any number of callers at once.
+// Decoding must use little memory, because a node may decode contents for many callers at once.
 func TestLargeContentIsDecodedInLittleMemory(t *testing.T) {
 	var zipped bytes.Buffer
 	megabyte := []byte(strings.Repeat("語a", 1<<18))

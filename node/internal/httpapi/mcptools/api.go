@@ -28,7 +28,7 @@ const (
 	codeUnauthenticated = "UNAUTHENTICATED"
 	codeDenied          = "PERMISSION_DENIED"
 	codeInternal        = "INTERNAL"
-	codeMisconfigured   = "FAILED_PRECONDITION" // only from the settings of `waystation mcp`
+	codeMisconfigured   = "FAILED_PRECONDITION" // occurs only if the settings of `waystation mcp` are wrong
 )
 
 const (
@@ -58,13 +58,13 @@ func invalid(field, message string) error {
 	return &refusal{code: codeInvalid, field: field, message: message}
 }
 
-// errorOf returns nil for nil.
+// errorOf converts an API error to a *refusal. It returns nil if e is nil.
 func errorOf(e *waystationv1.Error) error {
 	if e == nil {
 		return nil
 	}
 	field := e.GetField()
-	switch field { // as the tools name it
+	switch field { // translate the API's field names to the tools' argument names
 	case "repo_id":
 		field = "repo"
 	case "packet_id":
@@ -73,13 +73,13 @@ func errorOf(e *waystationv1.Error) error {
 	return &refusal{e.GetCode(), field, e.GetMessage(), time.Duration(e.GetRetryAfterMs()) * time.Millisecond}
 }
 
-// refusalOf converts any error that is not nil.
+// refusalOf converts a non-nil error to a refusal.
 func refusalOf(err error) *refusal {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r
 	}
 	st, ok := status.FromError(err)
-	if !ok { // connecting has failed, or the node drains: the long delay prevents a retry
+	if !ok { // the connection has failed or the node is draining; the long retryAfter prevents a retry
 		return &refusal{code: codeUnavailable, message: err.Error(), retryAfter: callLimit}
 	}
 	for _, d := range st.Details() {
@@ -100,7 +100,7 @@ func refusalOf(err error) *refusal {
 
 func hasCode(err error, code string) bool { return err != nil && refusalOf(err).code == code }
 
-// explain returns the error that the model reads, with what to do about it.
+// explain rewrites an error for the model, and adds advice on how to continue.
 func explain(err error) error {
 	r, remedy := refusalOf(err), ""
 	switch {

@@ -14,8 +14,8 @@ import (
 
 // decodeArguments checks a call's arguments against the tool's schema, and stores them in the given struct pointer.
 //
-// It accepts every value that has only one meaning. Clients send null or "" for a field that they leave out, and put
-// numbers and objects into strings. A model cannot correct what its client does.
+// It accepts every unambiguous value, because a model cannot change how its client encodes arguments. Some clients send
+// null or "" for an omitted field, and send numbers and objects as strings.
 func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, in any) error {
 	given, ok := membersOf(textOf(raw))
 	if !ok {
@@ -45,7 +45,7 @@ func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, in any) err
 			values[name] = property.Default
 		}
 	}
-	exact, _ := json.Marshal(values) // the results of convert always encode
+	exact, _ := json.Marshal(values) // cannot fail, because convert returns only encodable values
 	err := json.Unmarshal(exact, in)
 	if overflow, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return invalid(overflow.Field, "is too large")
@@ -64,7 +64,7 @@ func convert(raw json.RawMessage, property *jsonschema.Schema) (value any, want 
 		yes, err := strconv.ParseBool(text)
 		return yes, "true or false", err == nil
 	case property.Type == "integer":
-		if f, err := strconv.ParseFloat(text, 64); err == nil && f < 1<<53 { // 5.0 and 1e3
+		if f, err := strconv.ParseFloat(text, 64); err == nil && f < 1<<53 { // accept forms such as 5.0 and 1e3 as integers
 			text = strconv.FormatFloat(f, 'f', -1, 64)
 		}
 		n, err := strconv.ParseUint(text, 10, 64)

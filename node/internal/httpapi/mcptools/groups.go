@@ -22,7 +22,7 @@ const maxFilterBytes = 200
 // groupSummary has no counts if the key may not see them, or if a partition did not answer.
 type groupSummary struct {
 	Name      string  `json:"name"`
-	Repos     string  `json:"only_repos,omitempty"` // patterns: * ends a prefix, ! excludes
+	Repos     string  `json:"only_repos,omitempty"` // repository patterns: a trailing * matches any suffix, and a leading ! excludes
 	Kinds     string  `json:"only_kinds,omitempty"`
 	Paused    bool    `json:"paused,omitempty"`
 	LimitedBy string  `json:"limited_by,omitempty"`
@@ -60,7 +60,7 @@ func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence u
 		groups = t.takers(ctx, groups, repo, sequence)
 	}
 	switch {
-	case hasCode(err, codeDenied): // a pull with a key creates no group, and the next call's refusal names the right permission
+	case hasCode(err, codeDenied): // skipping the check is safe, because a pull with a key never creates a group
 		return name, nil
 	case err != nil:
 		return "", err
@@ -72,7 +72,7 @@ func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence u
 	return name, nil
 }
 
-// takers keeps the groups that accept the repository, and then the groups that accept the packet. It skips a step that would leave no group.
+// takers filters the groups in two steps: by whether they accept the repository, and then the packet. It skips a step that would leave no group.
 func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo string, sequence uint64) []*waystationv1.Group {
 	narrow := func(takes func(*waystationv1.Group) bool) {
 		if slices.ContainsFunc(groups, takes) {
@@ -84,7 +84,7 @@ func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo s
 	})
 	if sequence != 0 && len(groups) > 1 {
 		found := optional(ctx, t.api.LookupPacket, &waystationv1.LookupPacketRequest{RepoId: repo, Sequence: sequence, Preview: 1})
-		narrow(func(g *waystationv1.Group) bool { // "passed" does not say whether the group took the packet
+		narrow(func(g *waystationv1.Group) bool { // ignore the state "passed", because it does not show whether the group accepted the packet
 			return slices.ContainsFunc(found.GetGroups(), func(s *waystationv1.PacketState) bool { return s.GetGroup() == g.GetName() && s.GetState() != "passed" })
 		})
 	}
@@ -96,7 +96,7 @@ func (t *tools) askForGroup(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, optionalLimit)
 	defer cancel()
 	var header metadata.MD
-	_, _ = t.api.ListGroups(ctx, &waystationv1.ListGroupsRequest{}, grpc.Header(&header)) // after an error the command lacks the flag
+	_, _ = t.api.ListGroups(ctx, &waystationv1.ListGroupsRequest{}, grpc.Header(&header)) // after an error, the suggested command has no --namespace
 	return shell.HintsInNamespace("ask your user to run `waystation group create NAME`", namespace.Flag(cmp.Or(header[namespace.MetadataKey]...)))
 }
 

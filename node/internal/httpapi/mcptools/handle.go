@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	handlePrefix   = "work1_" // with the format's version
+	handlePrefix   = "work1_" // the digit is the version of the handle's format
 	checksumBytes  = 6
 	maxHandleBytes = 2 << 10
 )
 
-// handle names one lease, with all that any server needs to continue it. It is not a secret: the node checks the
-// caller's key at each call.
+// handle identifies one lease, and has all the data that any server needs to renew or settle the lease. It is not a
+// secret, because the node checks the caller's key at each call.
 //
-// Its text is handlePrefix and, in lower-case base32, the three numbers as varints, the group and the repository with
-// their lengths, and the beginning of the SHA-256 of those bytes. The checksum keeps a model's typo from naming another
-// lease.
+// A handle's text is handlePrefix followed by lower-case base32. The encoded bytes are the three numbers as varints, the
+// length-prefixed group and repository, and a truncated SHA-256 checksum. The checksum prevents a mistyped handle from
+// naming another lease.
 type handle struct {
 	sequence, token uint64
 	seconds         uint64 // how long the agent may be silent

@@ -47,7 +47,7 @@ func TestWrongArgumentsAreNamed(t *testing.T) {
 	})
 }
 
-// beforeIDsByContent is a node below feature level 11, which skips the field.
+// beforeIDsByContent imitates a node below feature level 11, which ignores the field IdByContent.
 type beforeIDsByContent struct{ waystationv1.WaystationClient }
 
 func (n beforeIDsByContent) Publish(ctx context.Context, q *waystationv1.PublishRequest, _ ...grpc.CallOption) (*waystationv1.PublishResponse, error) {

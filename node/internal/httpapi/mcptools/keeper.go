@@ -9,18 +9,18 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// renewalsPerLease leaves time to change to another node after a renewal that is not answered.
+// renewalsPerLease is the number of renewals per lease duration. It leaves time to switch to another node if a renewal gets no answer.
 const renewalsPerLease = 5
 
-// keeper holds the leases of the agent on standard input and output. They are short, so that they end soon after this
-// process is killed, and the keeper renews them until the agent's deadline. A lease whose agent misses the deadline, or
-// vanishes, is settled as failed. That charges an attempt, so work that crashes every agent becomes a dead letter.
+// keeper renews the leases of an agent that is connected over standard input and output. The leases are short, so that
+// they expire soon if this process is killed. If the agent misses its deadline or disconnects, the keeper settles the
+// lease as failed. The failure counts as an attempt, so that work that crashes every agent becomes a dead letter.
 //
-// A nil keeper holds nothing: the lease itself then lasts until the agent's deadline.
+// A nil keeper renews nothing. Each lease is then long enough to last until the agent's deadline.
 type keeper struct {
 	tools   *tools
 	lease   time.Duration
-	ctx     context.Context // ends with the agent
+	ctx     context.Context // canceled when the agent disconnects
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
@@ -69,7 +69,7 @@ func (k *keeper) drop(h handle) {
 	}
 }
 
-// close settles the remaining leases, and waits for that. No tool may be running.
+// close settles the remaining leases, and waits for the settlements. It must not be called while a tool is running.
 func (k *keeper) close() {
 	k.cancel()
 	k.running.Wait()

@@ -26,7 +26,7 @@ func TestOneAgentAtATimeHasARepository(t *testing.T) {
 		a.send("acme/api", "second")
 		a.outcome().want(t, "state", "waiting")
 		first := a.take(5).want(t, "repo", "acme/api", "attempt", 1, "untrusted.content.text", "first").advises(t, "within 20 seconds")
-		for _, other := range []*agent{a, b} { // subagents share a server
+		for _, other := range []*agent{a, b} { // a's own server must not offer the work again either, because subagents share a server
 			other.take(1).want(t, "taken", false, "group.in_flight", 1).advises(t, "held by an agent")
 		}
 		a.call("progress", args{"handle": first["handle"], "message": "reading"})
@@ -188,7 +188,7 @@ func TestCancelledTakeReleasesItsWork(t *testing.T) {
 			err := invoke()
 			if name == "Pull" {
 				cancel()
-				time.Sleep(time.Millisecond) // in a bubble, until the cancellation has arrived
+				time.Sleep(time.Millisecond) // in a synctest bubble, this sleep returns only after the cancellation has arrived
 			}
 			return err
 		}))

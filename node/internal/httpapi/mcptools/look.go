@@ -12,7 +12,7 @@ import (
 
 const (
 	listLength         = 25
-	maxListedRepos     = 1000 // one answer of ListRepositories
+	maxListedRepos     = 1000 // the size of one page of ListRepositories
 	maxListedErrorText = 200
 )
 
@@ -86,7 +86,7 @@ func (t *tools) lookAtGroups(ctx context.Context, in lookInput) (*lookOutput, er
 	if len(resp.GetUnanswered()) > 0 {
 		out.Next = "A part of the cluster did not answer, so there may be more work. " + out.Next
 		for _, g := range resp.GetGroups() {
-			g.Counts = nil // an agent would take a 0 for the end of its work
+			g.Counts = nil // omit incomplete counts, because an agent would conclude from a 0 that no work is left
 		}
 	}
 	if in.Group != "" {
@@ -108,7 +108,7 @@ func (t *tools) lookAtGroups(ctx context.Context, in lookInput) (*lookOutput, er
 	return out, nil
 }
 
-// addRepos adds the group's repositories, those with the most work first.
+// addRepos adds the group's repositories to the output, sorted by descending amount of work.
 func (t *tools) addRepos(ctx context.Context, in lookInput, out *lookOutput) error {
 	limit := min(in.Offset, maxListedRepos) + listLength + 1
 	resp, err := call(ctx, t, t.api.ListRepositories, &waystationv1.ListRepositoriesRequest{Group: in.Group, Limit: uint32(min(limit, maxListedRepos))})
@@ -163,7 +163,7 @@ func (t *tools) lookAtPart(ctx context.Context, in lookInput) (*lookOutput, erro
 	return out, nil
 }
 
-// readSentPart adds a page of the content or the metadata to u, and returns it.
+// readSentPart adds a page of the packet's content or metadata to u, and returns the page.
 func (t *tools) readSentPart(ctx context.Context, in lookInput, u *untrusted) (*page, error) {
 	resp, err := call(ctx, t, t.api.LookupPacket, &waystationv1.LookupPacketRequest{RepoId: in.Repo, Sequence: in.Sequence, Group: in.Group})
 	switch p := resp.GetPacket().GetPacket(); {
@@ -180,7 +180,7 @@ func (t *tools) readSentPart(ctx context.Context, in lookInput, u *untrusted) (*
 	}
 }
 
-// readWorkersPart adds a page of the result or the output to u, and returns it.
+// readWorkersPart adds a page of the packet's result or live output to u, and returns the page.
 func (t *tools) readWorkersPart(ctx context.Context, in lookInput, u *untrusted) (*page, error) {
 	group, err := t.existingGroup(ctx, in.Group, in.Repo, in.Sequence)
 	if err != nil {
@@ -199,7 +199,7 @@ func (t *tools) readWorkersPart(ctx context.Context, in lookInput, u *untrusted)
 	return u.Result, err
 }
 
-// readOutput returns what the latest attempt has written so far, which is at most 1 MiB.
+// readOutput returns the live output of the latest attempt, which is at most 1 MiB.
 func (t *tools) readOutput(ctx context.Context, group, repo string, sequence uint64) (output []byte, err error) {
 	q := &waystationv1.ReadOutputRequest{Group: group, RepoId: repo, Sequence: sequence}
 	for {

@@ -27,17 +27,17 @@ import (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-// shortLease is the lease of a server on standard input and output.
+// shortLease is the lease duration that a stdio server uses in these tests.
 const shortLease = 5 * time.Second
 
-// relay is a node in memory with the group "agents", which makes three attempts.
+// relay is an in-memory node. Its group "agents" allows three attempts per packet.
 type relay struct {
 	waystationv1.WaystationClient
 	t    *testing.T
 	conn *grpc.ClientConn
 }
 
-// withRelay runs a test in a bubble, so that its waits take no real time.
+// withRelay runs a test in a synctest bubble, so that its waits take no real time.
 func withRelay(t *testing.T, test func(*testing.T, *relay)) {
 	t.Helper()
 	testkit.Bubble(t, func(t *testing.T) {
@@ -79,18 +79,18 @@ func (c intercepted) Invoke(ctx context.Context, method string, req, resp any, _
 	return c.around(method[strings.LastIndex(method, "/")+1:], func() error { return c.ClientConn.Invoke(ctx, method, req, resp) })
 }
 
-// through returns the relay as it is seen through a faulty connection.
+// through returns a copy of the relay whose calls pass through the given function, so that a test can inject faults.
 func (r *relay) through(around func(name string, invoke func() error) error) *relay {
 	return &relay{waystationv1.NewWaystationClient(intercepted{r.conn, around}), r.t, r.conn}
 }
 
-// agent is a client with a server of its own.
+// agent is an MCP client that is connected to its own MCP server.
 type agent struct {
 	*mcp.ClientSession
 	t *testing.T
-	// vanish closes the connection, and waits for the server's end.
+	// vanish closes the connection, and waits until the server has stopped.
 	vanish func()
-	input  io.Closer // of a server on standard input and output
+	input  io.Closer // the server's standard input; set only for a stdio server
 }
 
 func (r *relay) connect(transport mcp.Transport, awaitServer func()) *agent {
@@ -103,7 +103,7 @@ func (r *relay) connect(transport mcp.Transport, awaitServer func()) *agent {
 	return a
 }
 
-// agent connects to the server that a node has.
+// agent returns an agent that uses the kind of server that a node runs at /mcp.
 func (r *relay) agent() *agent {
 	ours, theirs := mcp.NewInMemoryTransports()
 	session := testkit.Must(mcptools.NewServer(r, "test").Connect(r.t.Context(), theirs, nil))
@@ -143,7 +143,7 @@ func (a answer) at(path string) any {
 	return v
 }
 
-// want checks pairs of a path and its value as fmt prints it.
+// want takes pairs of a path and an expected value. It compares the values in their printed form.
 func (a answer) want(t *testing.T, pairs ...any) answer {
 	t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
@@ -167,7 +167,7 @@ func (a *agent) try(tool string, in args) (text string, result *mcp.CallToolResu
 	return result.Content[0].(*mcp.TextContent).Text, result
 }
 
-// call also checks that the answer is small, and that its two forms agree.
+// call calls a tool. It also checks that the answer is small, and that the answer's text matches its structured content.
 func (a *agent) call(tool string, in args) (out answer) {
 	a.t.Helper()
 	text, result := a.try(tool, in)
@@ -207,7 +207,7 @@ func (a *agent) outcome() answer {
 	return a.call("wait", args{"repo": "acme/api", "sequence": 1, "wait_seconds": 0})
 }
 
-// late checks that each tool refuses a handle, and says what to do.
+// late checks that each tool refuses the handle of an ended lease, and that each refusal tells the agent how to continue.
 func (a *agent) late(handle any, why string) {
 	a.t.Helper()
 	for tool, in := range map[string]args{"progress": {"message": "late"}, "finish": {"result": "late"}, "give_back": {"outcome": "rejected", "reason": "late"}} {

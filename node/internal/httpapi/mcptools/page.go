@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	sniffBytes      = 8_000    // as in Git
-	maxDecodedBytes = 64 << 20 // as in client.Decode
-	maxZstdWindow   = 16 << 20 // as in a node's preview of a packet
+	sniffBytes      = 8_000    // how many bytes are examined to detect binary data; Git uses the same number
+	maxDecodedBytes = 64 << 20 // the same limit as in client.Decode
+	maxZstdWindow   = 16 << 20 // the same limit as for a node's preview of a packet
 )
 
 // page is a part of a text. Offsets count bytes.
 type page struct {
 	Text       string `json:"text"`
-	Bytes      int    `json:"bytes"` // of the whole text
+	Bytes      int    `json:"bytes"` // the size of the whole text
 	Offset     int    `json:"offset,omitempty"`
 	NextOffset int    `json:"next_offset,omitempty"`
 	Note       string `json:"note,omitempty"`
 }
 
-// pageOf returns the characters of data that follow offset, as many as fit into pageBytes of JSON.
+// pageOf returns the page that starts at the given offset. The page has as many characters as fit into pageBytes when encoded as JSON.
 func pageOf(data []byte, offset uint64) *page {
 	w := newPageWriter(offset)
 	_, _ = w.Write(data) // it never fails
@@ -52,7 +52,7 @@ func decodeContent(w io.Writer, p *waystationv1.CodePacket) (err error) {
 	switch p.GetContentEncoding() {
 	case waystationv1.ContentEncoding_GZIP:
 		in, err = gzip.NewReader(in)
-	case waystationv1.ContentEncoding_ZSTD: // without concurrency it has no goroutines, and needs no Close
+	case waystationv1.ContentEncoding_ZSTD: // with concurrency 1 the decoder starts no goroutines, so it needs no Close
 		in, err = zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
 	default:
 	}
@@ -68,11 +68,11 @@ func decodeContent(w io.Writer, p *waystationv1.CodePacket) (err error) {
 
 // pageWriter receives a whole text, and keeps the bytes that one page needs.
 type pageWriter struct {
-	offset int    // of the page
-	size   int    // of the text so far
+	offset int    // the page's offset in the text
+	size   int    // the number of bytes received so far
 	head   []byte // the text's beginning
-	from   int    // the offset of part
-	part   []byte // the page, with one character's length to spare on each side
+	from   int    // the offset in the text at which the field part starts
+	part   []byte // the page's bytes, plus a margin of one character on each side
 }
 
 func newPageWriter(offset uint64) *pageWriter {
@@ -125,7 +125,7 @@ func characterStart(data []byte, at int) int {
 	return at
 }
 
-// isBinary tolerates some invalid bytes, as in a diff of a file in Latin-1.
+// isBinary reports whether the data looks binary. It tolerates some invalid UTF-8, because a diff of a Latin-1 file is still text.
 func isBinary(head []byte) bool {
 	invalidBytes := len(head) - len(bytes.ToValidUTF8(head, nil))
 	return bytes.IndexByte(head, 0) >= 0 || invalidBytes > len(head)/4

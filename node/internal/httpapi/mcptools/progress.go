@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxMessageBytes  = 32_000 // fits into one response of ReadOutput
+	maxMessageBytes  = 32_000 // a message of this size fits into one response of ReadOutput
 	maxOutputWriters = 4096
 )
 
@@ -47,7 +47,7 @@ func (t *tools) progress(ctx context.Context, in progressInput) (*progressOutput
 		if hasCode(err, codeStale) {
 			return nil, asLost(err)
 		}
-		if err != nil { // not returned as an error, because the agent would think that its lease is lost
+		if err != nil { // report the failure as a note, because an error would make the agent think that its lease is lost
 			note = fmt.Sprintf("The message may not be stored (%v). ", refusalOf(err))
 		}
 	}
@@ -79,7 +79,7 @@ func (t *tools) appendOutput(ctx context.Context, h handle, message []byte) erro
 		return ctx.Err()
 	}
 	q := &waystationv1.WriteOutputRequest{Group: h.group, RepoId: h.repo, Sequence: h.sequence, LeaseToken: h.token}
-	stored, err := call(ctx, t, t.api.WriteOutput, q) // an empty write returns the size
+	stored, err := call(ctx, t, t.api.WriteOutput, q) // a write without data returns the output's current size
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (t *tools) appendOutput(ctx context.Context, h handle, message []byte) erro
 	return err
 }
 
-// outputEndsWith recognises a message that another server has written. That needs the permission read.
+// outputEndsWith reports whether the stored output ends with the message, which another server may have written. It needs the read permission.
 func (t *tools) outputEndsWith(ctx context.Context, h handle, size uint64, message []byte) bool {
 	if size > uint64(len(message)) {
 		message = append([]byte("\n"), message...)
@@ -113,8 +113,8 @@ func (t *tools) outputEndsWith(ctx context.Context, h handle, size uint64, messa
 
 // outputWriter serialises one lease's writes. Concurrent writes would use the same offset, and the node would store only one.
 type outputWriter struct {
-	turn chan struct{} // holds a value during a write
-	// The last message: the output's size after it, and its hash.
+	turn chan struct{} // a lock that is held during a write
+	// end is the output's size after the last message, and sum is the hash of that message.
 	end uint64
 	sum [sha256.Size]byte
 }

@@ -22,7 +22,7 @@ type sendOutput struct {
 	Repo      string   `json:"repo"`
 	Sequence  uint64   `json:"sequence"`
 	Duplicate bool     `json:"duplicate"`
-	Groups    []string `json:"groups,omitempty"` // the groups that get it
+	Groups    []string `json:"groups,omitempty"` // the groups that receive the packet
 	Next      string   `json:"next"`
 }
 
@@ -46,7 +46,7 @@ func (t *tools) send(ctx context.Context, in sendInput) (*sendOutput, error) {
 		callWait = "Call wait with this repo and sequence, and one of these groups, for its result."
 	}
 	switch {
-	case r.GetContentDiffers() && in.ID != "": // without an id, only an erase makes the checksums differ
+	case r.GetContentDiffers() && in.ID != "": // if the id is derived from the content, the checksums can differ only after an erase
 		return nil, invalid("id", "was used for other content, so nothing was sent. Give a new id, or none")
 	case r.GetWithdrawn() != "", r.GetDeadGroup() != "":
 		out.Next = "Nothing new was queued: this work was sent before, and was withdrawn or is a dead letter. To have it done, send it with a new id."

@@ -36,13 +36,13 @@ const (
 type tools struct {
 	api       waystationv1.WaystationClient
 	retryFor  time.Duration
-	keeper    *keeper     // nil on a node
-	idleNames chan string // see workerName
+	keeper    *keeper     // nil if the server runs inside a node
+	idleNames chan string // reusable worker names that hold no lease
 	writers   outputWriters
 }
 
-// NewServer returns a server for any number of agents. Each call of api has the values of the request's context.
-// The tools repeat a call after a gRPC status that allows it, and report any other error at once.
+// NewServer returns a server for any number of agents. Its API calls inherit the values of the MCP request's context. The
+// tools retry a call after a retriable gRPC status, and report any other error at once.
 func NewServer(api waystationv1.WaystationClient, version string) *mcp.Server {
 	return newTools(api, nodeRetries).server(context.Background(), version)
 }
@@ -141,7 +141,7 @@ func addTool[In, Out any](life context.Context, s *mcp.Server, handle func(conte
 		}
 		var text strings.Builder
 		encoder := json.NewEncoder(&text)
-		encoder.SetEscapeHTML(false) // source code is full of < and &
+		encoder.SetEscapeHTML(false) // keep < and & readable, because they are common in source code
 		err = encoder.Encode(out)
 		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: strings.TrimSpace(text.String())}}, StructuredContent: out}, err
 	})
@@ -157,10 +157,10 @@ func toolError(err error) *mcp.CallToolResult {
 func inputSchema[In any]() *jsonschema.Schema {
 	schema, err := jsonschema.For[In](nil)
 	if err != nil {
-		panic(err) // as mcp.AddTool does for a type without a schema
+		panic(err) // mcp.AddTool also panics for a type without a schema
 	}
 	for name, property := range schema.Properties {
-		switch property.Maximum = nil; name { // the maximum of the Go type would read as the field's limit
+		switch property.Maximum = nil; name { // remove the Go type's maximum, because a model would mistake it for the field's limit
 		case "wait_seconds":
 			property.Default = json.RawMessage(strconv.Itoa(defaultWaitSeconds))
 		case "outcome":

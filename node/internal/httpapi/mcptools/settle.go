@@ -40,7 +40,7 @@ func (t *tools) finish(ctx context.Context, in finishInput) (*settleOutput, erro
 	return &settleOutput{State: "done", Next: "The work is done." + afterSettling}, nil
 }
 
-// giveBack does not use RELEASE, which has no delay and no reason, and which succeeds even after a finish.
+// giveBack settles work as RETRY or DEAD. It avoids RELEASE, because RELEASE takes no delay or reason, and succeeds even for finished work.
 func (t *tools) giveBack(ctx context.Context, in giveBackInput) (*settleOutput, error) {
 	if in.DelaySeconds > maxDelaySeconds {
 		return nil, invalid("delay_seconds", "must be at most 86400")
@@ -60,7 +60,7 @@ func (t *tools) giveBack(ctx context.Context, in giveBackInput) (*settleOutput, 
 	return &settleOutput{State: "waiting", Next: "After a delay the work is offered again, possibly to you." + afterSettling}, nil
 }
 
-// settleFor settles for an agent. After any error but a lost lease, the agent keeps the repository.
+// settleFor sends an agent's settlement. After an error the agent still holds the lease, unless the error says that the lease is lost.
 func (t *tools) settleFor(ctx context.Context, text string, s *waystationv1.Settlement) (dead bool, err error) {
 	h, err := parseHandle(text)
 	if err != nil {
@@ -89,7 +89,7 @@ func (t *tools) settle(ctx context.Context, h handle, s *waystationv1.Settlement
 func (t *tools) settleDetached(ctx context.Context, h handle, s *waystationv1.Settlement) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), detachedLimit)
 	defer cancel()
-	_, _ = t.settle(ctx, h, s) // after an error the lease expires
+	_, _ = t.settle(ctx, h, s) // if the settlement fails, the lease expires by itself
 }
 
 // asLost rewrites the refusals that mean that a lease has ended, and returns other errors unchanged.

@@ -20,25 +20,25 @@ import (
 type stdio struct {
 	ctx      context.Context
 	in       *bufio.Reader
-	unread   []byte // of the current line
-	version  string // of the protocol, from the first initialize
+	unread   []byte // the rest of the current line
+	version  string // the protocol version from the first "initialize" request
 	accepted bool   // at least one line was a valid message
 	refused  bool   // at least one line was invalid
 
 	writing sync.Mutex
 	out     io.Writer
 
-	open sync.Map // from an id to its *openCall
+	open sync.Map // maps a request id to its *openCall
 }
 
-// openCall is a call without an answer.
+// openCall is a call that has not been answered yet.
 type openCall struct {
 	waits  bool
-	wanted context.Context // ends with the answer or a cancellation
+	wanted context.Context // ends when the call is answered or cancelled
 	end    context.CancelFunc
 }
 
-// Read passes on the lines that the SDK accepts, and answers the others.
+// Read returns the valid input lines to the SDK. It answers each invalid line itself, with an error.
 func (s *stdio) Read(p []byte) (int, error) {
 	for len(s.unread) == 0 {
 		line, err := s.readLine()
@@ -57,7 +57,7 @@ func (s *stdio) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readLine cuts off a line that is too long, which makes it invalid.
+// readLine reads one input line. It truncates a line that is too long, so that the line is refused as invalid.
 func (s *stdio) readLine() (line []byte, err error) {
 	for more := true; more; {
 		var part []byte
@@ -71,8 +71,8 @@ func (s *stdio) readLine() (line []byte, err error) {
 func (s *stdio) admit(line []byte) {
 	messages := Envelopes(line)
 	if refusal := s.check(line, messages); refusal != nil {
-		answer, _ := json.Marshal(map[string]any{"jsonrpc": "2.0", "id": messages[0].ID, "error": refusal}) // all parts are valid JSON
-		_, _ = s.Write(append(answer, '\n'))                                                                // the SDK notices a closed output
+		answer, _ := json.Marshal(map[string]any{"jsonrpc": "2.0", "id": messages[0].ID, "error": refusal}) // cannot fail, because all parts are valid JSON
+		_, _ = s.Write(append(answer, '\n'))                                                                // the SDK detects a closed output itself
 		s.refused = true
 		return
 	}
@@ -99,7 +99,7 @@ func (s *stdio) check(line []byte, messages []Envelope) *jsonrpc.Error {
 		return &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: "this protocol version has no batches: send one message on each line"}
 	}
 	for _, m := range messages {
-		if _, err := jsonrpc.DecodeMessage(m.Raw); err != nil { // only its own decoder knows what the SDK accepts
+		if _, err := jsonrpc.DecodeMessage(m.Raw); err != nil { // use the SDK's decoder, so that this check accepts the same messages as the SDK
 			return &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: `not a message of JSON-RPC: want an object with "jsonrpc": "2.0" and a method`}
 		}
 	}
@@ -128,7 +128,7 @@ func (*stdio) endCall(entry any, _ bool) (endedBefore bool) {
 	return call.wanted.Err() != nil
 }
 
-// awaitAnswers skips the calls that wait for work or results, because a disconnected agent must lose its leases at once.
+// awaitAnswers waits until the open calls are answered. It skips calls that wait for work or results, so that a disconnected agent loses its leases at once.
 func (s *stdio) awaitAnswers() {
 	ctx, cancel := context.WithTimeout(s.ctx, commandRetries+time.Second)
 	defer cancel()

@@ -31,7 +31,7 @@ type takeOutput struct {
 	Repo       string        `json:"repo,omitempty"`
 	Sequence   uint64        `json:"sequence,omitempty"`
 	Attempt    uint32        `json:"attempt,omitempty"`
-	LeaseToken uint64        `json:"lease_token,omitempty"` // higher for each later holder of the repository
+	LeaseToken uint64        `json:"lease_token,omitempty"` // increases with each new lease of the repository
 	ReportBy   string        `json:"report_by,omitempty"`
 	Superseded uint64        `json:"superseded,omitempty"` // how many earlier pieces of work this one replaces
 	Group      *groupSummary `json:"group,omitempty"`      // set if there was no work
@@ -44,7 +44,7 @@ func (t *tools) take(ctx context.Context, in takeInput) (*takeOutput, error) {
 	if seconds > maxLeaseSeconds {
 		return nil, invalid("lease_seconds", "must be at most 43200")
 	}
-	group, err := t.existingGroup(ctx, in.Group, "", 0) // a pull would create it
+	group, err := t.existingGroup(ctx, in.Group, "", 0) // check first, because a pull would create a missing group
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +57,14 @@ func (t *tools) take(ctx context.Context, in takeInput) (*takeOutput, error) {
 	}
 	h := handle{sequence: d.GetSequence(), token: d.GetLeaseToken(), seconds: uint64(seconds), group: group, repo: d.GetPacket().GetRepoId()}
 	expires := d.GetLeaseExpiresAt().AsTime()
-	if d.GetRedelivered() { // little of the lease may be left
+	if d.GetRedelivered() { // renew a redelivered lease, because it may be about to expire
 		if expires, err = t.renew(ctx, h); err != nil {
 			return nil, &refusal{code: codeUnavailable, message: "the work could not be reserved for you"}
 		}
 	}
 	deadline, _ := t.keeper.hold(h)
 	out := t.describeWork(ctx, h, d, cmp.Or(deadline, expires))
-	if err := ctx.Err(); err != nil { // nobody will get the handle
+	if err := ctx.Err(); err != nil { // the call was cancelled, so the agent will never receive the handle
 		t.keeper.drop(h)
 		t.settleDetached(ctx, h, &waystationv1.Settlement{Outcome: waystationv1.Outcome_RELEASE})
 		return nil, err
@@ -102,7 +102,7 @@ func (t *tools) workerName() string {
 		return name
 	default:
 	}
-	if t.keeper == nil { // the node's machine is not the agent's
+	if t.keeper == nil { // a node omits its host name, because the agent runs on another machine
 		return "mcp-" + strings.ToLower(rand.Text()[:16])
 	}
 	return "mcp-" + workerid.New()

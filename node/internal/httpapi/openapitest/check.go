@@ -46,7 +46,7 @@ func Check(t testing.TB, r *http.Request, status int, header http.Header, body [
 type operation struct {
 	ID        string `json:"operationId"`
 	Responses map[string]struct {
-		Ref     string `json:"$ref"` // of the usual error
+		Ref     string `json:"$ref"` // refers to the shared error response
 		Content map[string]struct{ Schema *jsonschema.Schema }
 	}
 	method string
@@ -55,7 +55,7 @@ type operation struct {
 
 type description struct {
 	operations []operation
-	// answers is the schema of an object with the key "OPERATION STATUS" or "error", and the answer as its value.
+	// answers is one schema for all responses. It describes an object that maps "OPERATION STATUS" or "error" to a response body.
 	answers *jsonschema.Resolved
 }
 
@@ -87,7 +87,7 @@ var load = sync.OnceValues(func() (*description, error) {
 	return d, err
 })
 
-// check tries each operation that matches, because a repository's name may end like a route.
+// check tries every operation that matches the path. Several can match, because the end of a repository's name may look like part of a route.
 func (d *description) check(method, path string, status int, mediaType string, body []byte) error {
 	var faults []error
 	for _, o := range d.operations {

@@ -24,7 +24,7 @@ func ID(header http.Header, body []byte) string {
 		withSuffix(header.Get("X-Github-Delivery"), header.Get("X-Github-Hook-Id")),
 		header.Get("X-Shopify-Webhook-Id"), header.Get("X-Atlassian-Webhook-Identifier"), standard, header.Get("Idempotency-Key"),
 		idInBody(header, body),
-		// These services may relay another sender's webhook, whose own id is then used.
+		// These services may relay another sender's webhook. They come last, so that the original sender's id takes precedence.
 		header.Get("Svix-Id"), header.Get("X-Hookdeck-Eventid"), header.Get("X-Outpost-Event-Id"),
 		header.Get("X-Convoy-Eventdelivery-Id"), header.Get("X-Convoy-Idempotency-Key"),
 	)
@@ -71,10 +71,10 @@ func withSuffix(id, suffix string) string {
 // counter pending_webhooks may change between attempts.
 func ResendsSameBody(header http.Header) bool { return header.Get(stripeHeader) == "" }
 
-// Timeout returns how long a webhook's sender waits for the response, up to the usual ten seconds.
+// Timeout returns how long a webhook's sender waits for the response. The default and maximum is ten seconds.
 func Timeout(header http.Header) time.Duration {
 	switch {
-	case header.Get("X-Hookdeck-Eventid") != "": // it passes on the first sender's headers
+	case header.Get("X-Hookdeck-Eventid") != "": // checked first, because Hookdeck also forwards the original sender's headers
 	case header.Get(slackHeader) != "":
 		return 3 * time.Second
 	case cmp.Or(header.Get("X-Gitea-Delivery"), header.Get("X-Shopify-Webhook-Id"), header.Get("X-Outpost-Event-Id")) != "":

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	// assignment is a line of a .env file, a shell script or YAML. In base64 only "=" follows a "=".
+	// assignment matches a line of a .env file, a shell script or YAML. The value must not start with "=", so that base64 padding does not match.
 	assignment = lazy.Regexp(`^(?:export\s+|\$env:)?([A-Za-z_][\w.-]*)\s*[=:]\s*([^=\s].*)$`)
 	// variableName distinguishes a variable's name from the start of a password that contains "=" or ":".
 	variableName = lazy.Regexp(`^[A-Z0-9]+_[A-Z0-9_]+$|(?i:secret|token|key|hook)`)
@@ -18,8 +18,8 @@ var (
 	prefixed     = lazy.Regexp(`^whsec_[\w+/=-]+$`)
 )
 
-// BareSecret returns a line's secret without NAME= and quotes around it. It is for secrets in base64, which
-// cannot contain either.
+// BareSecret strips a leading NAME= and surrounding quotes from a line. Use it only for base64 secrets, because other
+// secrets may contain such text.
 func BareSecret(line string) string {
 	if m := assignment().FindStringSubmatch(line); m != nil {
 		line = m[2]

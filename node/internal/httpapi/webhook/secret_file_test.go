@@ -8,7 +8,7 @@ import (
 
 func TestSecretFilesAsPeopleWriteThem(t *testing.T) {
 	const prefixed, plain = "whsec_hidden+/0123456789==", "hidden 0123456789"
-	for form, refusals := range map[string][2]string{ // with a prefixed and with a plain secret for @
+	for form, refusals := range map[string][2]string{ // the expected errors when @ is replaced by the prefixed secret, and by the plain secret
 		"@":                    {},
 		" @\r\n\r\n":           {},
 		`"@"`:                  {"", "quotes"},

@@ -91,7 +91,7 @@ func (p Provider) Verify(h http.Header, body []byte, secret string, now time.Tim
 		return verifyStripe(h.Get(stripeHeader), body, secret, now)
 	case p == GitLab && h.Get(gitLabHeader) != "" && match(secret, h.Get(gitLabHeader)) == nil:
 		return nil
-	case p == Standard && h.Get(standardHeader) == "": // Svix has the same scheme under its own names
+	case p == Standard && h.Get(standardHeader) == "": // Svix uses the same signature scheme with different header names
 		h = http.Header{"Webhook-Id": h["Svix-Id"], "Webhook-Timestamp": h["Svix-Timestamp"], standardHeader: h[svixHeader]}
 	}
 	w, err := standardwebhooks.NewWebhook(secret)

@@ -68,7 +68,7 @@ func verdict(err error) string {
 	return err.Error()
 }
 
-// The example is that of docs/guides/webhooks.md.
+// The test data is the example in docs/guides/webhooks.md.
 func TestGitHubExampleIsVerified(t *testing.T) {
 	h := headers("X-Hub-Signature-256", "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17")
 	if err := GitHub.Verify(h, []byte("Hello, World!"), "It's a Secret to Everybody", time.Time{}); err != nil {

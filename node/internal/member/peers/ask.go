@@ -29,8 +29,8 @@ type Nodes struct {
 // Method is a unary method of the service, such as peerv1.PeerClient.Report.
 type Method[Q, A any] func(peerv1.PeerClient, context.Context, Q, ...grpc.CallOption) (A, error)
 
-// Ask sends q to all nodes at once, and blocks until each has answered or failed; only ctx limits that. A node
-// of an older build that lacks the method fails with codes.Unimplemented.
+// Ask sends q to all nodes concurrently, and blocks until each node has answered or failed. It has no timeout except ctx.
+// A node whose version lacks the method fails with codes.Unimplemented.
 //
 // The function local answers for this node, on the caller's goroutine. If the function is nil, this node is skipped.
 func Ask[Q, A any](ctx context.Context, nodes Nodes, remote Method[Q, A], local func(context.Context, Q) (A, error), q Q, options ...grpc.CallOption) (answers map[identity.NodeID]A, failures map[identity.NodeID]error) {

@@ -49,8 +49,8 @@ func WideWindows() Windows {
 	}
 }
 
-// connectTimeout limits all handshakes of a new connection, even on a detour to a far node. Calls to a lost node fail
-// sooner, because the dialler gives the first handshake a timeout based on the distance.
+// connectTimeout limits the total time for a new connection's handshakes, even through a third node to a distant node. Calls
+// to an unreachable node fail sooner, because the first handshake has its own timeout, which depends on the round trip.
 const connectTimeout = 4 * time.Second
 
 // Pool caches one connection for each pair of node and address. It is safe for concurrent use.

@@ -21,7 +21,7 @@ func option(method string, x protoreflect.ExtensionType) string {
 	return value
 }
 
-// PermissionOf returns the public call whose permission a method of the service needs, or "" if it needs none.
+// PermissionOf returns the name of the public call whose permission the given peer method requires, or "" if it requires no permission.
 func PermissionOf(method string) string { return option(method, peerv1.E_PermissionOf) }
 
 // wireServices divides the service's methods by the service name that they have on the wire.

@@ -64,7 +64,7 @@ func TestAskSeparatesAnswersFromFailures(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			return nil
 		}))
-		defer time.Sleep(time.Second) // until that handler has ended
+		defer time.Sleep(time.Second) // wait until the silent server's handler has returned
 		Register(answering, &testServer{name: "running"})
 		conns := map[identity.NodeID]*grpc.ClientConn{running: connectTo(t, answering), older: connectTo(t, grpc.NewServer()), frozen: connectTo(t, silent)}
 		nodes := Nodes{IDs: []identity.NodeID{frozen, self, running, older, unknown}, Self: self, Client: func(n identity.NodeID) (peerv1.PeerClient, error) {

@@ -27,7 +27,7 @@ func (s *spyDelivery) note(args ...any) error {
 	return nil
 }
 
-// CallLeaderOf makes the composed name local. Any other spelling may hash to another partition.
+// CallLeaderOf reports only the composed Unicode spelling as local, because any other spelling may hash to another partition.
 func (s *spyDelivery) CallLeaderOf(_ context.Context, repo, _ string, _ proto.Message, _ any) (bool, error) {
 	return repo == composed, nil
 }

@@ -55,7 +55,7 @@ func (d Delivery) AwaitPacket(ctx context.Context, repo string, seq repository.S
 	return d.queries.AwaitPacket(ctx, repo, seq, wait)
 }
 
-// RepositoryIn implements api.LocalReads. Outside the default namespace, each remedy has --namespace.
+// RepositoryIn implements api.LocalReads. Outside the default namespace, it adds --namespace to each suggested command.
 func (d Delivery) RepositoryIn(ctx context.Context, repo, group string) (info *waystationv1.GetRepositoryResponse, err error) {
 	if err = qualifyOptionalGroup(ctx, &repo, &group); err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func (f *fit) add(x signals, change, miss float64) {
 	}
 }
 
-// predict returns the change that is expected after the signals.
+// predict returns the expected change of the series for the given signals.
 func (f *fit) predict(x signals) (change float64) {
 	if x == (signals{}) {
 		return 0

@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Lengths in minutes.
+// These durations are in minutes.
 const (
 	hour = 60
 	day  = 24 * hour
-	// span is how far the signals look back, from the oldest forecast that is still pending.
+	// span is how many past minutes are needed to compute the signals of the oldest pending forecast.
 	span = hour + 2*Horizon
 	days = 7
 	kept = days*day + span
@@ -40,11 +40,11 @@ func encode(value float64) uint8 {
 	return zero + 1 + uint8(math.Round(math.Log(value/minValue)/step))
 }
 
-// history has a series' last week. The arrays are rings, indexed by the minute.
+// history stores the last week of a series. The arrays are ring buffers, indexed by minute.
 type history struct {
 	Newest Minute
 	Codes  [kept]uint8
-	Exact  [span]float32 // valid where Codes has no gap
+	Exact  [span]float32 // the unrounded values of recent minutes; invalid for a minute that Codes marks as a gap
 	// DayErrors has one element for each earlier day: the decaying sum of the differences between each value and the
 	// value at the same time on that day. DayCounts has the sums' weights.
 	DayErrors, DayCounts [days]float32
@@ -56,7 +56,7 @@ func (h *history) moveTo(at Minute) {
 	for m := max(from, to-kept) + 1; m <= to; m++ {
 		h.Codes[m%kept] = gap
 	}
-	for m := max(at-span+1, 0); m <= min(at, h.Newest-span); m++ { // later minutes have overwritten these
+	for m := max(at-span+1, 0); m <= min(at, h.Newest-span); m++ { // after a move backwards, restore the values that later minutes have overwritten
 		h.Exact[m%span] = float32(decoded[h.Codes[m%kept]])
 	}
 	h.Newest = at
@@ -96,7 +96,7 @@ func (h *history) fillGaps(other *history) {
 // dayDecay fades out old differences, so that the similarity of days depends mostly on the last two weeks.
 const dayDecay = 1 - 1.0/(2*days*day)
 
-// scoreDays compares the newest value with that of each earlier day.
+// scoreDays compares the newest value with the value at the same time on each earlier day.
 func (h *history) scoreDays(value float64) {
 	for i := range days {
 		if then, ok := h.value(h.Newest - Minute(i+1)*day); ok {

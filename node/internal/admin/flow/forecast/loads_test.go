@@ -11,7 +11,7 @@ const (
 	week = 7 * day
 )
 
-// load returns the values of consecutive minutes from 0, which starts a Monday.
+// load generates a test series. It is called for consecutive minutes, and minute 0 is the start of a Monday.
 type load func(minute int) float64
 
 func (l load) series(minutes int) []float64 {

@@ -22,7 +22,7 @@ const (
 	trustedRatio = 0.98
 )
 
-// Model has a series' last week, and what was learned from it. Its size is fixed. The zero value is an
+// Model holds the last week of a series, and the weights learned from the series. Its size is fixed. The zero value is an
 // empty model. It is not safe for concurrent use.
 type Model struct{ s state }
 
@@ -30,7 +30,7 @@ type Model struct{ s state }
 type state struct {
 	History history
 	Fits    [Horizon]fit
-	// Pending has the corrected forecasts of the last minutes, by the minute at which each was made.
+	// Pending holds the recent corrected forecasts, indexed by the minute in which each forecast was made.
 	Pending [Horizon][Horizon]float32
 	// Corrected and Uncorrected are decaying sums of absolute errors.
 	Corrected, Uncorrected float64
@@ -121,7 +121,7 @@ func (m *Model) Merge(other *Model) {
 	if theirs.Learned > mine.Learned {
 		mine, theirs = theirs, mine
 	}
-	for age := range Minute(Horizon) { // a forecast belongs to the value from which it was made
+	for age := range Minute(Horizon) { // where a gap is filled from the other model, also copy that minute's pending forecast
 		at := mine.History.Newest - age
 		if _, ok := mine.History.value(at); !ok && at >= 0 {
 			mine.Pending[at%Horizon] = theirs.Pending[at%Horizon]
@@ -134,16 +134,16 @@ func (m *Model) Merge(other *Model) {
 // encodingVersion starts an encoded model. It must change with state's layout or meaning.
 const encodingVersion = 1
 
-// ErrEncoding means that bytes are not a model of this version.
+// ErrEncoding means that the input is not a model in the current encoding version.
 var ErrEncoding = errors.New("not a forecast model of this version")
 
 // Append appends the model's encoding to b.
 func (m *Model) Append(b []byte) []byte {
-	b, _ = binary.Append(append(b, encodingVersion), binary.LittleEndian, &m.s) // state has a fixed size
+	b, _ = binary.Append(append(b, encodingVersion), binary.LittleEndian, &m.s) // cannot fail, because the state has a fixed size
 	return b
 }
 
-// Decode reads what Append wrote. It does not keep b. The encoding has no checksum.
+// Decode decodes a model that Append has encoded. It does not keep b. The encoding has no checksum.
 func Decode(b []byte) (*Model, error) {
 	m := &Model{}
 	if len(b) == 0 || b[0] != encodingVersion {

@@ -36,7 +36,7 @@ func TestErrorAgainstTheSameAsNow(t *testing.T) {
 	}{
 		{"office days", officeDays, 0.7},
 		{"nightly job", nightlyJob, 0.7},
-		{"gentle days", gentleDays, 0.75}, // knowing the true level would give 0.71
+		{"gentle days", gentleDays, 0.75}, // a forecast that knew the noise-free load would score 0.71
 		{"white noise", whiteNoise, 0.75},
 		{"random walk", randomWalk, 1},
 		{"bursts", bursts, 1},

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Score has the mean absolute errors of the forecast, each divided by that of a simple rule. Unless stated
-// otherwise the rule is "the same as now", which repeats the last complete minute.
+// Score holds error ratios: the forecast's mean absolute error divided by the error of a baseline. Unless stated
+// otherwise, the baseline repeats the value of the last complete minute.
 type Score struct {
-	// EachMinute covers each of the next ten minutes.
+	// EachMinute is the ratio over all ten forecast minutes.
 	EachMinute float64
-	// LastMinute covers only the tenth.
+	// LastMinute is the ratio for the tenth minute only.
 	LastMinute float64
-	// Mean covers the mean of the ten.
+	// Mean is the ratio for the mean of the ten minutes.
 	Mean float64
-	// AgainstMean is like EachMinute for the rule that repeats the mean of the last ten minutes.
+	// AgainstMean is like EachMinute, but its baseline repeats the mean of the last ten minutes.
 	AgainstMean float64
 }
 

@@ -5,14 +5,14 @@ import "slices"
 const (
 	// now is the newest minute's index in a window.
 	now = span - 1
-	// blur is how many minutes before and after a usual value are averaged with it.
+	// blur is the radius, in minutes, of the moving average that smooths the values of earlier days.
 	blur = 7
 )
 
-// window has the minutes around the newest, without gaps.
+// window holds the values around the newest minute, with all gaps filled.
 type window struct {
 	values [span]float64
-	usual  [span + Horizon + blur]float64 // on the earlier days
+	usual  [span + Horizon + blur]float64 // the weighted mean of the same minutes on earlier days
 }
 
 func (h *history) window() (w window) {
@@ -42,7 +42,7 @@ func fill(into []float64, first Minute, read func(Minute) (float64, bool)) {
 	}
 }
 
-// signals are differences, so all are 0 for a constant series.
+// signals are the inputs of a forecast. Each signal is a difference, so all signals are 0 for a constant series.
 type signals [signalCount]float64
 
 const signalCount = 8

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The server also issues temporary credentials: as STS at its URL, and as a container agent.
+// The server also issues temporary credentials. It imitates both STS and a container credentials agent.
 const (
 	AgentPath = "/v1/credentials"
 	// Token is the prefix of every token that STS and the agent accept.

@@ -72,8 +72,7 @@ func (s *Server) Intercept(f func(http.ResponseWriter, *http.Request) bool) {
 	s.intercept = f
 }
 
-// EnableVersioning makes each deletion add a delete marker. Lists go on showing the marker's folder,
-// as those of MinIO and SeaweedFS do.
+// EnableVersioning makes each deletion add a delete marker. Listings then still show the deleted object's folder, as in MinIO and SeaweedFS.
 func (s *Server) EnableVersioning() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
