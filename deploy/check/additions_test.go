@@ -15,7 +15,7 @@ const (
   extraVolumes: [{name: extra, emptyDir: {}}], extraVolumeMounts: [{name: extra, mountPath: /extra}],
   sidecars: [{name: helper, image: helper, resources: {limits: {memory: 1Mi}},
     securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}}]`
-	// withAdditions adds to every kind of pod and Service.
+	// withAdditions are chart values that add custom settings, such as labels, to every kind of pod and Service.
 	withAdditions = `{commonLabels: {team: queue, own: common, app.kubernetes.io/name: other}, ` + podAdditions + `,
   updateCheck: {` + podAdditions + `}, restore: {enabled: true, claimName: old},
   backup: {enabled: true, claimName: new, serviceAccount: {create: true}, ` + podAdditions + `},
@@ -31,7 +31,7 @@ func TestAdditionsReachEveryPod(t *testing.T) {
 		for owner, pod := range pods {
 			equal(t, "metadata of "+owner, []string{pod.Labels["team"], pod.Labels["own"], pod.Annotations["a"]}, []string{"queue", "pod", "b"})
 			equal(t, "last volume of "+owner, pod.Spec.Volumes[len(pod.Spec.Volumes)-1].Name, "extra")
-			sidecar := pod.Spec.InitContainers[0] // before restore, which may need it
+			sidecar := pod.Spec.InitContainers[0] // the sidecar must start first, because the restore container may need it
 			equal(t, "sidecar of "+owner, []any{sidecar.Name, *sidecar.RestartPolicy}, []any{"helper", corev1.ContainerRestartPolicyAlways})
 			for _, c := range slices.Concat(pod.Spec.InitContainers[1:], pod.Spec.Containers) {
 				equal(t, "additions of "+c.Name, []string{c.Env[len(c.Env)-1].Name, c.VolumeMounts[len(c.VolumeMounts)-1].MountPath}, []string{"GOGC", "/extra"})

@@ -47,7 +47,7 @@ func TestBucketReachesTheCommandsAndNotTheNodes(t *testing.T) {
 	equal(t, "the nodes have credentials", strings.Contains(fmt.Sprint(r.Node(0, "10.1.0.9").Env), "AWS_"), false)
 }
 
-// A variable with a static key, even an empty one, must not hide the role that a webhook of the cloud adds.
+// The pods must have no AWS_ variables, even empty ones, because a static key could override the service account's cloud role.
 func TestRolesReplaceStaticKeysAndOnlyBackupsGetTheirs(t *testing.T) {
 	r := render(t, Options{Upgrade: true, Values: `
 serviceAccount: {annotations: {role: reader}}

@@ -56,7 +56,7 @@ extraEnv: [{name: GOGC, value: "200"}]
 podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
 `
 
-// withoutLaterValues is what `helm upgrade --reuse-values` makes of a release of the chart 0.1.0.
+// withoutLaterValues simulates `helm upgrade --reuse-values` from chart 0.1.0: the values that were added later are missing.
 const withoutLaterValues = `
 {strict: null, commonLabels: null, stopped: null, service: null, nodesService: null, recover: null, settings: null,
  extraVolumes: null, extraVolumeMounts: null, sidecars: null,

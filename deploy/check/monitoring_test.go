@@ -43,7 +43,7 @@ func TestRulesAndDashboardsArriveUnchanged(t *testing.T) {
 	}
 	installed := one[*monitoringv1.PrometheusRule](t, r).Spec
 	for _, g := range installed.Groups {
-		for _, rule := range g.Rules { // the package alerts tests these labels
+		for _, rule := range g.Rules { // ignore the namespace labels here, because package alerts tests them
 			equal(t, rule.Alert+" has a namespace", rule.Labels["namespace"] != "", true)
 			delete(rule.Labels, "namespace")
 			delete(rule.Labels, "waystation_namespace")

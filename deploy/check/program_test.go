@@ -28,7 +28,7 @@ func TestProgramAcceptsTheArguments(t *testing.T) {
 		for _, pod := range podTemplates(r) {
 			for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
 				if c.RestartPolicy != nil {
-					continue // a sidecar
+					continue // skip sidecars
 				}
 				p := Expand(&c, "waystation-0", "10.1.0.9")
 				if !strings.HasPrefix(p.Args[0], "--") {
@@ -60,7 +60,7 @@ func TestChartRefusesTheSettingsThatTheNodeCannotParse(t *testing.T) {
 			settings, args = append(settings, flag[1]+": '"+value+"'"), append(args, "--"+flag[1]+"="+value)
 		}
 		_, err := Render(Options{Values: "settings: {" + strings.Join(settings, ", ") + "}"})
-		said, _ := runProgram(t, program, Process{Args: args}, "--partitions=x") // never starts
+		said, _ := runProgram(t, program, Process{Args: args}, "--partitions=x") // the invalid --partitions prevents the node from starting
 		for _, flag := range flags {
 			switch prefix := "settings." + flag[1] + ": "; {
 			case strings.Contains(err.Error(), prefix+"a node has no such flag"):
@@ -73,7 +73,7 @@ func TestChartRefusesTheSettingsThatTheNodeCannotParse(t *testing.T) {
 	}
 }
 
-// programFolder belongs to TestMain.
+// programFolder is the temporary folder for the built program. TestMain creates and removes it.
 var programFolder string
 
 var compileOnce = sync.OnceValues(func() ([]byte, error) {

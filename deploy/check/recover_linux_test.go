@@ -26,7 +26,7 @@ func TestRecoveryContinuesFromTheLastPod(t *testing.T) {
 	kills := []func(){l.start(0, ""), l.start(1, ""), l.start(2, "")}
 	l.exec(0, "", "status", "--wait=1m", "--copies=3")
 	l.exec(0, "before the loss", "send", "--repo=r", "--id=1")
-	l.exec(0, "", "verify") // the survivor has the packet
+	l.exec(0, "", "verify") // make sure that the node that will survive has the packet
 	for _, kill := range kills {
 		kill()
 	}

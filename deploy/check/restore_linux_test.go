@@ -59,7 +59,7 @@ func (l *localRelease) createSecrets() {
 	}
 }
 
-// createBackupKey adds the key that the notes ask for to the secrets.
+// createBackupKey creates the backup key, as the chart's installation notes instruct, and stores the key in a secret.
 func (l *localRelease) createBackupKey() {
 	args := regexp.MustCompile(`-- waystation (.*) > backup.key`).FindStringSubmatch(l.Notes)[1]
 	key := regexp.MustCompile(`wsk_\w+`).FindString(l.exec(0, "", strings.Fields(args)...))

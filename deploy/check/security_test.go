@@ -66,7 +66,7 @@ func TestJobsGetTheLeastKeyThatExists(t *testing.T) {
 		backup, check string
 	}{
 		{"reader", []runtime.Object{keys, monitor}, "reader/backup.key", "waystation-monitor/monitor.key"},
-		{`""`, []runtime.Object{keys}, first, first}, // as the chart 0.1.0 leaves a release
+		{`""`, []runtime.Object{keys}, first, first}, // a release that was installed with chart 0.1.0 has no separate keys for its jobs
 	} {
 		pods := podTemplates(render(t, Options{Upgrade: true, Present: c.present, Values: "backup: {enabled: true, claimName: c, keySecretName: " + c.secret + "}"}))
 		for owner, key := range map[string]string{"waystation-backup": c.backup, "waystation-safe-to-update": c.check} {
@@ -180,7 +180,7 @@ func TestClientsOutsideReachOnePort(t *testing.T) {
 	equal(t, "from outside, with httpPort", admittedPorts(t, render(t, Options{Values: everyOption}), nil), []int{7400, 7401})
 }
 
-// Istio prefers appProtocol. Without it, the first word of a port's name is the protocol.
+// Istio reads a port's protocol from appProtocol. If that field is missing, Istio uses the first word of the port's name.
 func TestNoPortWithTLSPassesForPlainText(t *testing.T) {
 	for values, want := range map[string][]string{
 		"external: {enabled: true, host: a, httpPort: 443}": {"tls", "https"},

@@ -17,7 +17,7 @@ import (
 
 const (
 	answerTokens  = 200
-	bytesPerToken = 3 // lower it if reviews exceed their cost: the number depends on the model
+	bytesPerToken = 3 // an estimate that depends on the model; lower it if reviews use more tokens than their packets' cost
 	probeTimeout  = 30 * time.Second
 )
 
@@ -26,7 +26,7 @@ type reviewer struct {
 	modelJudge, forgeJudge *provider.Judge
 }
 
-// handler returns the worker's handler. An outage of the model or of the forge holds the group.
+// handler returns the worker's handler. While the model or the Git server is down, the whole group receives no packets.
 func (r *reviewer) handler() client.Handler {
 	r.modelJudge = &provider.Judge{HoldGroup: true, Grace: provider.DefaultGrace, Probe: r.probe}
 	r.forgeJudge = &provider.Judge{HoldGroup: true, Grace: provider.DefaultGrace}
@@ -49,8 +49,8 @@ func (r *reviewer) review(ctx context.Context, d *client.Delivery) error {
 	return r.modelJudge.Settle(ctx, d, began, failure)
 }
 
-// prompt returns the question about this push and the pushes that it replaces. The diff is cut to fit the
-// packet's cost, because the budget has reserved no more.
+// prompt builds the model's prompt for this push and the older pushes that it supersedes. The diff is truncated to fit
+// the packet's cost, because the group's budget has reserved only that many tokens.
 func (r *reviewer) prompt(ctx context.Context, d *client.Delivery) (string, error) {
 	base, head := cmp.Or(d.SupersededMetadata["before"], d.Metadata["before"]), d.Metadata["after"]
 	question := fmt.Sprintf("Review the change to %s, branch %s, from %s to %s. Be brief.\n\n", d.RepoID, d.Metadata["branch"], base, head)
@@ -70,7 +70,7 @@ func (r *reviewer) prompt(ctx context.Context, d *client.Delivery) (string, erro
 	return question + string(diff), r.forgeJudge.Settle(ctx, d, began, failure)
 }
 
-// fetch returns the first bytes of the forge's response.
+// fetch sends a request to the Git server, and returns the response body, truncated to the limit.
 func fetch(req *http.Request, limit int64) ([]byte, *provider.Failure) {
 	resp, failure := provider.Send(http.DefaultClient, req)
 	if failure != nil {
@@ -79,7 +79,7 @@ func fetch(req *http.Request, limit int64) ([]byte, *provider.Failure) {
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		if failure = provider.ReadError(resp, nil); resp.StatusCode == http.StatusNotFound {
-			failure.Cause = provider.Unclear // the address may be correct while only this commit is missing
+			failure.Cause = provider.Unclear // a 404 can mean either a wrong server address or a missing commit
 		}
 		return nil, failure
 	}

@@ -16,7 +16,7 @@ import (
 
 const firstWords = `data: {"choices":[{"delta":{"content":"Looks "}}]}` + "\n\n"
 
-// reviewTwoPushes lets a worker make one attempt at two pushes to a branch. It returns the path of the diff.
+// reviewTwoPushes sends two pushes to one branch, and runs a worker for one attempt. It returns the URL path of the requested diff.
 func reviewTwoPushes(t *testing.T, model http.HandlerFunc) (*client.Client, string) {
 	c, ctx, paths := clienttest.New(t).Client(t), t.Context(), make(chan string, 1)
 	testkit.Must(c.CreateGroup(ctx, "reviewers", client.GroupSettings{NewestBy: new("meta:branch")}))

@@ -14,8 +14,9 @@ import (
 	"github.com/waystation/waystation/deploy/check"
 )
 
-// routingTest has a release in the Kubernetes namespace staging, with groups of one name in two namespaces of
-// Waystation, and a cluster that no chart runs. The rules are installed in the Kubernetes namespace queue.
+// routingTest is a promtool test with metrics from two clusters. One is a Helm release in the Kubernetes namespace "staging", with a
+// group "ci" in two Waystation namespaces. The other runs without the chart. The rules are installed in the Kubernetes namespace
+// "queue".
 const routingTest = `
 rule_files: [rules.json]
 tests:
@@ -35,7 +36,7 @@ tests:
           - {labels: '{alertname="WaystationDeadLetters", namespace="%s", waystation_namespace="default"}', value: 1}
 `
 
-// An AlertmanagerConfig gets only the alerts whose label namespace is its own Kubernetes namespace.
+// An AlertmanagerConfig receives an alert only if the alert's "namespace" label matches the config's Kubernetes namespace.
 func TestAlertsHaveTheKubernetesNamespaceOfTheirCluster(t *testing.T) {
 	slog.SetLogLoggerLevel(slog.LevelWarn) // Helm reports the chart's links at each rendering
 	for keep, want := range map[bool][]any{false: {"staging", "staging"}, true: {"shop", "default"}} {

@@ -17,17 +17,17 @@ import (
 
 const apiAddress = "https://127.0.0.1:6443"
 
-// apiServer is etcd, kube-apiserver and kube-controller-manager, on the loopback of the test's own network.
+// apiServer runs etcd, kube-apiserver and kube-controller-manager on loopback, in the test's network namespace.
 type apiServer struct {
 	k      *kubernetes
 	token  string
 	client http.Client
 }
 
-// startAPIServer also points KUBECONFIG at the server. The processes end with the test's process namespace.
+// startAPIServer starts the control plane and points KUBECONFIG at it. The processes exit when the test's PID namespace ends.
 func startAPIServer(k *kubernetes) *apiServer {
 	a, dir := &apiServer{k: k, token: rand.Text()}, filepath.Join(k.folder, "control")
-	own := k.secrets[tlsSecret] // it names 127.0.0.1
+	own := k.secrets[tlsSecret] // reuse the nodes' certificate, because it is valid for 127.0.0.1
 	for name, content := range own {
 		writeFile(k.t, filepath.Join(dir, name), content)
 	}
@@ -67,7 +67,8 @@ func (a *apiServer) start(dir, commandLine string) {
 	})
 }
 
-// try makes a request. A path without a leading slash is in the release's namespace. in and out may be nil.
+// try sends a request to the API server. A path without a leading slash is relative to the release's namespace. Both body arguments
+// may be nil.
 func (a *apiServer) try(method, path string, in, out any) error {
 	if !strings.HasPrefix(path, "/") {
 		path = "/api/v1/namespaces/" + a.k.set.Namespace + "/" + path
@@ -97,7 +98,7 @@ func (a *apiServer) try(method, path string, in, out any) error {
 	return json.Unmarshal(answer, out)
 }
 
-// addKinds defines kinds of an operator, without a schema. `make chart-test` checks their fields.
+// addKinds registers custom resource kinds. They need no schema here, because `make chart-test` checks their fields.
 func (a *apiServer) addKinds(group string, kinds ...string) {
 	for _, kind := range kinds {
 		must(a.k.t, a.try("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json.RawMessage(fmt.Sprintf(`{

@@ -21,13 +21,13 @@ import (
 
 const machine = "machine"
 
-// kubelet stands in for the scheduler, the kubelet and the volumes: it runs the first container of each pod that the
-// API server has. An image's tag names a program in the test's folder. A container that ends is not restarted.
+// kubelet simulates the scheduler, the kubelet and the volumes. It runs the first container of each pod, and never
+// restarts a container. The image's tag selects a program in the test's folder.
 type kubelet struct {
 	*kubernetes
 	api     *apiServer
 	running map[types.UID]*pod
-	// jobKeys has the secret with the key of each component's latest pod.
+	// jobKeys maps each component to the name of the key secret that its latest pod used.
 	jobKeys map[string]string
 }
 
@@ -45,7 +45,7 @@ func newKubelet(k *kubernetes, api *apiServer) *kubelet {
 	return &kubelet{kubernetes: k, api: api, running: map[types.UID]*pod{}, jobKeys: map[string]string{}}
 }
 
-// sync takes one step for each pod. A request that fails, as for a pod that was deleted meanwhile, is left to the next step.
+// sync reconciles each pod once. Failed requests, for example for a deleted pod, are ignored until the next call.
 func (k *kubelet) sync() {
 	var list corev1.PodList
 	must(k.t, k.api.try("GET", "pods", nil, &list))
@@ -105,12 +105,12 @@ func (k *kubelet) schedule(object *corev1.Pod) {
 	k.publish(p)
 }
 
-// publish leaves a script for `kubectl exec` and a link for `kubectl logs` under the pod's name.
+// publish creates two files that are named after the pod: a script that replaces `kubectl exec`, and a link to the pod's log.
 func (k *kubelet) publish(p *pod) {
 	latest := filepath.Join(k.folder, "latest", p.name)
 	cmd := container(p.host, p.root, p.spec, check.Process{Env: check.Expand(&p.spec.Containers[0], p.name, p.host.ip.String()).Env})
 	writeFile(k.t, latest, fmt.Appendf(nil, "exec env -i '%s' \"$@\"\n", strings.Join(slices.Concat(cmd.Env, cmd.Args), "' '")))
-	_ = os.Remove(latest + ".log") // an earlier pod's, if any
+	_ = os.Remove(latest + ".log") // an earlier pod with the same name may have left a link
 	must(k.t, os.Symlink(p.root+".log", latest+".log"))
 }
 

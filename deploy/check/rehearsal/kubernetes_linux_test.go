@@ -200,10 +200,10 @@ func (k *kubernetes) runHook() (string, error) {
 	return string(out), err
 }
 
-// createMonitorKey gives the hook its key, once the cluster can create one.
+// createMonitorKey creates the key for the Helm hook. It retries until the cluster accepts the request.
 func (k *kubernetes) createMonitorKey() {
 	k.await("a key for the hook", func() bool {
-		name := "monitor-" + strings.ToLower(rand.Text()) // an attempt that timed out may have taken its name
+		name := "monitor-" + strings.ToLower(rand.Text()) // use a new name each time, because an attempt that timed out may have created its key
 		key, err := k.client(host{}, "waystation", "key", "create", name, "--addr", k.service, "--cluster", "--allow", "monitor").Output()
 		k.secrets[monitorSecret] = secret{"monitor.key": key}
 		return err == nil

@@ -16,10 +16,10 @@ import (
 	"github.com/waystation/waystation/deploy/check"
 )
 
-// released is the commit whose chart and program the first release has.
+// released is the commit of the older chart and program that the test installs first.
 const released = "b3535e6"
 
-// releasedValues work with the released chart. The production values add to them.
+// releasedValues are values that the older chart supports. They are used together with the production values.
 const releasedValues = `
 external: {host: ` + externalHost + `}
 settings: {partitions: 6, disk-reserve: 0, memory-limit: 256MiB}
@@ -34,7 +34,7 @@ helm() { command helm "$@" 2>&1 | grep -v 'symbolic link'; }
 backup() { kubectl create job "$1" --from cronjob/waystation-backup; kubectl wait "job/$1" --for=condition=Complete --timeout 3m; }
 `
 
-// operator follows docs/operate/kubernetes.md and kubernetes-maintenance.md.
+// operator runs the commands in docs/operate/kubernetes.md and kubernetes-maintenance.md, as a human operator would.
 type operator struct {
 	*kubelet
 	page    string
@@ -85,7 +85,7 @@ func newOperator(t *testing.T, folder string) *operator {
 	return o
 }
 
-// block returns the page's first shell block that contains a text.
+// block returns the first shell block of the documentation that contains the given text.
 func (o *operator) block(text string) string {
 	for _, match := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(o.page, -1) {
 		if strings.Contains(match[1], text) {
@@ -96,7 +96,8 @@ func (o *operator) block(text string) string {
 	return ""
 }
 
-// sh runs a script, which must succeed and print each of want, and acts as the kubelet meanwhile.
+// sh runs a script, and checks that it succeeds and prints all the wanted strings. While the script runs, sh drives the simulated
+// kubelet.
 func (o *operator) sh(script string, want ...string) string {
 	o.t.Helper()
 	definitions := regexp.MustCompile(`(?m)^(upgrade\(\) |job=).*\n`).FindAllString(o.page, -1)
@@ -122,19 +123,19 @@ func (o *operator) sh(script string, want ...string) string {
 	return out.String()
 }
 
-// refused runs a command that must fail for a reason.
+// refused checks that a command fails and prints the given reason.
 func (o *operator) refused(command, reason string) {
 	o.t.Helper()
 	out := o.sh("if "+command+"; then exit 1; fi", reason)
 	o.t.Logf("  refused: %s", regexp.MustCompile(`(?m)^.*`+regexp.QuoteMeta(reason)+`.*$`).FindString(out))
 }
 
-// setValues writes my-values.yaml. A later key replaces an earlier one.
+// setValues writes releasedValues and the given YAML to my-values.yaml. If a YAML key is repeated, the last value wins.
 func (o *operator) setValues(more string) {
 	writeFile(o.t, o.folder+"/my-values.yaml", []byte(releasedValues+more+"\n"))
 }
 
-// currentValues use what the released chart lacks.
+// currentValues enable features that the older chart does not have.
 const currentValues = `image: {tag: waystation}
 backup: {enabled: true, claimName: backups, keySecretName: waystation-backup, serviceAccount: {annotations: {role: writer}}}
 commonLabels: {team: queue}
@@ -145,7 +146,7 @@ extraVolumeMounts: [{name: audit, mountPath: /audit}]
 sidecars: [{name: idle, image: idle, securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}]
 `
 
-// checkPackets sends one more packet, and reads all so far.
+// checkPackets sends one more packet, and checks that all packets sent so far can be read.
 func (o *operator) checkPackets() {
 	o.t.Helper()
 	o.packets++
@@ -215,7 +216,8 @@ func (o *operator) growAndShrink() {
 	o.sh("upgrade --force-conflicts --wait\n" + o.block("delete pvc data-waystation-4"))
 }
 
-// The three empty pods are as many as bootstrapExpect, and the survivor is none of the first three.
+// recoverTwoOfFour recovers the cluster on the fourth pod. The first three pods restart with empty volumes. They must not form a new
+// cluster, although their number equals bootstrapExpect.
 func (o *operator) recoverTwoOfFour() {
 	o.t.Log("lose two of four nodes, and recover from both other volumes")
 	o.crash("waystation-0", "waystation-1")

@@ -100,7 +100,7 @@ func updateBesideANodeThatIsDown(k *kubernetes) {
 	k.replace(second)
 }
 
-// buildStatic builds the program of a source tree so that it runs in an empty root folder.
+// buildStatic builds a statically linked program from a source tree, so that the program can run in an empty root folder.
 func buildStatic(t *testing.T, tree, program string) {
 	build := exec.Command("go", "build", "-C", tree, "-o", program, ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/systemtest/production"
 )
 
-// cluster is the trial's processes: the nodes and the workers.
+// cluster holds the trial's node and worker processes.
 type cluster struct {
 	dir     string
 	fleet   *production.Cluster
@@ -62,14 +62,14 @@ func startCluster(ctx context.Context, settings client.GroupSettings, url string
 	return c, nil
 }
 
-// stop ends whatever has been started, and removes the data.
+// stop kills the workers and nodes that were started, and removes their data.
 func (c *cluster) stop() {
 	for _, cmd := range c.workers {
 		_ = cmd.Process.Kill() // fails only if the worker has exited
-		_ = cmd.Wait()         // reports the kill
+		_ = cmd.Wait()         // the error only says that the worker was killed
 	}
 	if c.client != nil {
-		_ = c.client.Close() // always nil
+		_ = c.client.Close() // Close never fails
 	}
 	if c.fleet != nil {
 		c.fleet.Stop()
@@ -96,7 +96,7 @@ func (c *cluster) killLeader(ctx context.Context, repo string, away time.Duratio
 			fmt.Printf("killing %s, the leader of %d of %d partitions\n", n.Name, n.Leaders, len(status.Partitions))
 			return c.fleet.Node(n.Name).KillAndRestart(ctx, away)
 		}
-		cadence.Sleep(ctx, 100*time.Millisecond) // an election is under way
+		cadence.Sleep(ctx, 100*time.Millisecond) // wait for the election of a leader
 	}
 	return context.Cause(ctx)
 }

@@ -102,7 +102,7 @@ func (o options) model() (http.Handler, error) {
 	return &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}, nil
 }
 
-// settings are those of the guide's `group create`, scaled to the period.
+// settings returns the group settings from docs/guides/reviewer.md, with the durations scaled to o.period.
 func (o options) settings() client.GroupSettings {
 	return client.GroupSettings{
 		NewestBy: new("meta:branch"), Debounce: new(o.period / 60), DebounceMax: new(o.period / 6),

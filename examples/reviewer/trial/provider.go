@@ -15,22 +15,22 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// provider enforces the limits in front of a model, and records each request. Like a real provider, it counts a
-// request when it arrives, with the most tokens that it may use, and corrects that number when the answer ends.
+// provider wraps a model, enforces the limits, and records each request. Like a real provider, it first charges a
+// request's maximum number of tokens. When the answer ends, it corrects the charge.
 type provider struct {
 	model  http.Handler
 	window time.Duration
 
 	mu   sync.Mutex
 	seen observation
-	open map[string]int // requests by repository
+	open map[string]int // number of running requests for each repository
 }
 
-// observation is what a provider has seen.
+// observation is a provider's record of the requests that it has received.
 type observation struct {
-	requests []request // those admitted, in the order of their arrival
-	refused  int       // with 429
-	overlaps int       // requests that arrived while another one for their repository was open
+	requests []request // admitted requests, in order of arrival
+	refused  int       // number of requests that were refused with status 429
+	overlaps int       // number of requests that arrived during another request for the same repository
 }
 
 type request struct {
@@ -83,7 +83,7 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func number(digits string) int {
-	n, _ := strconv.Atoi(digits) // a pattern has matched them
+	n, _ := strconv.Atoi(digits) // the caller's regular expression matches only digits
 	return n
 }
 
@@ -146,7 +146,7 @@ func (w *recordingWriter) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController flush the response.
 func (w *recordingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// standIn is a model that streams the same sentence several times, over about answerTime.
+// standIn is a fake model that streams the same sentence several times. One answer takes about answerTime.
 type standIn struct{ answerTime time.Duration }
 
 // ServeHTTP implements http.Handler.

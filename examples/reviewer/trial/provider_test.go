@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// The trial proves nothing unless its provider notices each fault.
+// These tests check that the simulated provider detects each kind of violation, because the trial's result depends on it.
 
 func ask(p *provider, base, head, promptTokens int) int {
 	body := fmt.Sprintf(`{"max_tokens":200,"messages":[{"content":"Review the change to r, branch b, from %d to %d%s"}]}`, base, head, strings.Repeat("    ", promptTokens))

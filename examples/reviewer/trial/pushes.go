@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// pushesPerPeriod is well above what the provider allows, so work waits for as long as pushes arrive.
+	// pushesPerPeriod is well above the provider's limit, so that there is always a backlog while pushes arrive.
 	pushesPerPeriod = 125
 	pushCost        = 1200
 )
 
-// branch is what was pushed to one branch. Its commits are numbered from 1, one for each push.
+// branch records the pushes to one branch. Each push adds one commit, and the commits are numbered from 1.
 type branch struct {
 	repo, name string
 	head       int
-	sequence   uint64 // of the last push
+	sequence   uint64 // sequence of the last push's packet
 }
 
 // push sends the pushes at a steady rate, and kills a leader halfway.
@@ -66,7 +66,7 @@ func (b *branch) push(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// serveDiff stands in for the forge. Each commit adds five functions.
+// serveDiff simulates the Git server. In its diffs, each commit adds five functions.
 func serveDiff(w http.ResponseWriter, r *http.Request) {
 	var base, head int
 	if _, err := fmt.Sscanf(r.PathValue("commits"), "%d...%d.diff", &base, &head); err != nil {

@@ -64,7 +64,7 @@ func (b *branch) lastReview(ctx context.Context, c *client.Client) (output []byt
 	return output, nil
 }
 
-// reviewedUpTo returns the last commit that the answered requests reach without a gap.
+// reviewedUpTo returns the highest commit number up to which all commits of the branch were reviewed.
 func (o *observation) reviewedUpTo(b *branch) (head int) {
 	for _, r := range o.requests {
 		if r.branch == b.name && r.answered && r.base <= head {
@@ -74,8 +74,8 @@ func (o *observation) reviewedUpTo(b *branch) (head int) {
 	return head
 }
 
-// use returns the mean use of both limits, in percent, over all sliding periods between the first request and
-// the given end. ok is false if that time is shorter than two periods.
+// use returns the mean utilization of the request limit and the token limit, in percent. It averages over sliding
+// windows from the first request to the given end. ok is false if that span is shorter than two periods.
 func (o *observation) use(period time.Duration, end time.Time) (requests, tokens float64, ok bool) {
 	if len(o.requests) == 0 || end.Sub(o.requests[0].at) < 2*period {
 		return 0, 0, false

@@ -33,7 +33,7 @@ func AgentCommands() []command.Command {
 
 // agentInstallation has the paths that belong to one `agent install`.
 type agentInstallation struct {
-	project  string // empty for all projects of the user
+	project  string // the project's folder, or "" if the installation covers all of the user's projects
 	settings string
 	outbox   string
 }
@@ -108,7 +108,7 @@ func runAgentInstall(_ context.Context, cmd *command.Invocation) error {
 	return nil
 }
 
-// install writes the settings last, so that no hook runs without its outbox.
+// install sets up the outbox and the hooks. It writes the agent's settings last, so that no hook runs before the outbox exists.
 func (at agentInstallation) install(cmd *command.Invocation, o *hookOptions) error {
 	settings, err := agenthook.ReadSettings(at.settings)
 	if err != nil {
@@ -144,7 +144,7 @@ func (at agentInstallation) install(cmd *command.Invocation, o *hookOptions) err
 		at.settings, o.repo, destination, o.outbox, o.describe())
 }
 
-// describe says which content is withheld.
+// describe returns a summary, for the user, of the content that the hook does not send.
 func (o *hookOptions) describe() string {
 	withheld := "withholds: files with private names such as .env, recognisable credentials"
 	if !o.allowIgnored {
@@ -156,8 +156,8 @@ func (o *hookOptions) describe() string {
 // omitWord matches an --omit flag as shellLine writes it: in single quotes, or bare.
 var omitWord = lazy.Regexp(` (?:'--omit=((?:'\\''|[^'])*)'|--omit=([^ ']+))`)
 
-// omittedBy returns the --omit patterns of an installed command. A new installation keeps them: a user who installs
-// again after an update would otherwise start to send private files.
+// omittedBy returns the --omit patterns of an installed hook command. A new installation keeps these patterns, so that
+// reinstalling after an update does not start to send private files.
 func omittedBy(line string) (patterns []string) {
 	for _, match := range omitWord().FindAllStringSubmatch(line, -1) {
 		patterns = append(patterns, strings.ReplaceAll(match[1], `'\''`, "'")+match[2])
@@ -189,7 +189,7 @@ func (o *hookOptions) shellLine(program string) (string, error) {
 		words[i] = shell.Literal(word)
 	}
 	note := fmt.Sprintf(`echo "agent hook: the program was removed or has crashed (exit code $?): run waystation agent install again" >%s`,
-		shell.Literal(filepath.Join(o.outbox, "last-failure"))) // as outbox.NoteFailure does
+		shell.Literal(filepath.Join(o.outbox, "last-failure"))) // outbox.NoteFailure writes the same file
 	return fmt.Sprintf(`ws_program=%s; [ -x "$ws_program" ] || ws_program=waystation; { "$ws_program" %s || { %s; cat; }; } >/dev/null 2>&1 || true`,
 		words[0], strings.Join(words[1:], " "), note), nil
 }

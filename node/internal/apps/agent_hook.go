@@ -44,7 +44,7 @@ func IsSilentHook(args []string) bool {
 func RunSilently(ctx context.Context, s command.Streams, args []string, dispatch func(context.Context, command.Streams, []string) error) {
 	s.Out, s.Err = io.Discard, io.Discard
 	if s.OfProcess {
-		debug.SetGCPercent(800) // the process is short-lived, and a large event would otherwise start a collection
+		debug.SetGCPercent(800) // avoid garbage collection, because the process exits soon
 	}
 	if err := withoutPanic(func() error { return dispatch(ctx, s, args) }); err != nil {
 		dir, _ := command.LastFlagValue(args, "--outbox")
@@ -142,7 +142,7 @@ func (o *hookOptions) packetOptions(cmd *command.Invocation) agenthook.Options {
 		Warn:  func(err error) { outbox.NoteFailure(o.outbox, fmt.Errorf("agent hook: %w", err)) },
 	}
 	include := func(file, project string) {
-		settings, err := agenthook.ReadSettings(file) // the agent runs no hook of a file that cannot be read
+		settings, err := agenthook.ReadSettings(file) // skip an unreadable file, because the agent cannot run its hooks either
 		if err == nil && strings.Contains(settings.Command(), " "+shell.Literal("--repo="+o.repo)+" ") {
 			options.Private, options.Shared = slices.Concat(options.Private, omittedBy(settings.Command())), append(options.Shared, project)
 		}
@@ -156,8 +156,8 @@ func (o *hookOptions) packetOptions(cmd *command.Invocation) agenthook.Options {
 	return options
 }
 
-// readHookEvent gives up after hookInputTimeout. A read of standard input cannot be interrupted, so its goroutine
-// then runs until the process exits.
+// readHookEvent reads one event, and fails after hookInputTimeout. After a timeout, the reading goroutine runs until
+// the process exits, because a read of standard input cannot be interrupted.
 func readHookEvent(ctx context.Context, in io.Reader) (*agenthook.Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, hookInputTimeout)
 	defer cancel()

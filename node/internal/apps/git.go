@@ -55,7 +55,7 @@ func openGit(ctx context.Context, cmd *command.Invocation, dir string) (*gitsend
 	return repo, settings, err
 }
 
-// gitInstallFlags returns a function that changes the settings whose flags were given.
+// gitInstallFlags defines the flags of `git install`. The returned function copies the flags that were given into the settings.
 func gitInstallFlags(cmd *command.Invocation) (apply func(*gitsend.Settings) error) {
 	defaults := gitsend.DefaultSettings()
 	maxBytes := config.Bytes(defaults.MaxBytes)
@@ -168,7 +168,7 @@ func switchOutbox(cmd *command.Invocation, from, to string) error {
 	return err
 }
 
-// programPath returns the absolute path of this program. It prefers a link on the PATH, which outlives an update by a package manager.
+// programPath returns the absolute path of this program. It prefers a link on the PATH, because the link stays valid after a package update.
 func programPath() (string, error) {
 	path, err := os.Executable()
 	if link, missing := exec.LookPath("waystation"); err == nil && missing == nil && filepath.IsAbs(link) {
@@ -209,7 +209,7 @@ func runGitUninstall(ctx context.Context, cmd *command.Invocation) error {
 	return cmd.Printf(report, "%s\n%s%s%s", outcome, linesOf("  removed ", removed), linesOf("  restored ", report.Restored), linesOf("note: ", report.Notes))
 }
 
-// uninstallGit also removes the repository's own outbox, if that is empty.
+// uninstallGit removes the hooks. It also removes the repository's default outbox if the outbox is empty.
 func uninstallGit(ctx context.Context, repo *gitsend.Repository, s *gitsend.Settings) (*gitsend.Report, error) {
 	report, err := repo.Uninstall(ctx, s)
 	if err != nil {
@@ -225,7 +225,7 @@ func uninstallGit(ctx context.Context, repo *gitsend.Repository, s *gitsend.Sett
 			command.CountOf(left, "packet"), command.ShellWord(dir)))
 		return report, nil
 	}
-	if s.Outbox != "" { // others may use it
+	if s.Outbox != "" { // keep an outbox that was chosen with --outbox, because other senders may use it
 		return report, nil
 	}
 	if err := box.Stop(ctx); err != nil {

@@ -33,8 +33,8 @@ func openGitSender(ctx context.Context, cmd *command.Invocation, dir string) (*g
 	if err := settings.Validate(); err != nil {
 		return nil, fmt.Errorf("%s: the repository's settings: %w; correct them with `waystation git install`", cmd.Name(), err)
 	}
-	_ = registerAtOutbox(repo, &settings)  // the repository may have moved; storing reports an outbox that cannot be written
-	cmd.Err = &withoutRepeats{to: cmd.Err} // the outbox warns at each packet
+	_ = registerAtOutbox(repo, &settings)  // register again in case the repository has moved; an unwritable outbox is reported later
+	cmd.Err = &withoutRepeats{to: cmd.Err} // otherwise the outbox would repeat the same warning for every packet
 	s := &gitSender{repo: repo, settings: settings, outbox: repo.OutboxDir(&settings), progress: command.NewProgress(cmd.Err, cmd.Name())}
 	store := func(p client.Packet) error {
 		// Set Producer, because a killed hook's packet may be stored again days later, and nodes remember producers longer than packet ids.
@@ -51,7 +51,7 @@ func openGitSender(ctx context.Context, cmd *command.Invocation, dir string) (*g
 	return s, nil
 }
 
-// withoutRepeats drops a write that equals the one before.
+// withoutRepeats is a writer that discards a write if it is identical to the previous write.
 type withoutRepeats struct {
 	to   io.Writer
 	last string
@@ -65,7 +65,7 @@ func (w *withoutRepeats) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// runGitHook may fail: the hook's script ignores its exit code.
+// runGitHook implements `git hook`. An error does not affect Git, because the hook's script ignores the exit code.
 func runGitHook(ctx context.Context, cmd *command.Invocation) (err error) {
 	dir, want := gitDirFlag(cmd), "want one of: "+strings.Join(gitsend.HookNames(), ", ")
 	if err := cmd.ParseOperands("NAME [flags]", 1, want); err != nil {

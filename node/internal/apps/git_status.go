@@ -18,7 +18,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// gitSource is the state of a Git repository's updates before they reach the outbox.
+// gitSource is the status of a Git repository that sends to an outbox: its hooks, its unsent refs and its problems.
 type gitSource struct {
 	GitDir   string               `json:"git_dir"`
 	Repo     string               `json:"repo"`
@@ -26,7 +26,7 @@ type gitSource struct {
 	Unsent   []gitsend.UnsentRef  `json:"unsent"`
 	Problems []string             `json:"problems"`
 
-	incomplete bool // updates were missed, or may have been
+	incomplete bool // some ref updates were not sent, or the check for unsent updates failed
 }
 
 func inspectGit(ctx context.Context, repo *gitsend.Repository, s *gitsend.Settings) gitSource {
@@ -87,7 +87,7 @@ func runGitStatus(ctx context.Context, cmd *command.Invocation) error {
 	return errors.Join(err, errorOfProblems(answer.Problems))
 }
 
-// outboxProblem returns "" if the outbox is empty, or its packets are on their way.
+// outboxProblem explains why an outbox's packets are not being sent. It returns "" if there is no problem.
 func outboxProblem(s *outbox.Status) string {
 	switch {
 	case len(s.SetAside) > 0:
@@ -155,7 +155,7 @@ func becomeOwnerOfGitOutbox(cmd *command.Invocation, dir string) error {
 	return err
 }
 
-// gitSourcesOf inspects the Git repositories whose hooks store in an outbox.
+// gitSourcesOf returns the status of each Git repository whose hooks write to the outbox.
 func gitSourcesOf(ctx context.Context, o *outbox.Outbox) []gitSource {
 	dirs := gitDirsOf(o)
 	sources := make([]gitSource, len(dirs))
@@ -168,7 +168,7 @@ func gitSourcesOf(ctx context.Context, o *outbox.Outbox) []gitSource {
 			if err == nil {
 				settings, err = repo.Settings(ctx)
 			}
-			if err != nil { // as for another user's repository in a shared outbox
+			if err != nil { // for example, the repository belongs to another user who shares the outbox
 				sources[i] = gitSource{GitDir: dir, Problems: []string{fmt.Sprintf("could not look for missed updates in %s: %v", dir, err)}}
 			} else if isSameFolder(repo.OutboxDir(&settings), o.Dir) {
 				sources[i] = inspectGit(ctx, repo, &settings)

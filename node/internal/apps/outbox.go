@@ -50,7 +50,7 @@ func outboxDirs(cmd *command.Invocation) []string {
 	return outbox.Known()
 }
 
-// openNamedOutbox opens the outbox of an operand, which may be a misspelt subcommand. alone is true if the command opens no other.
+// openNamedOutbox opens an outbox named on the command line. Set alone if the command opens no other outbox: root may then switch to the owner.
 func openNamedOutbox(cmd *command.Invocation, dir string, alone bool) (*outbox.Outbox, error) {
 	path, err := expandOutboxPath(dir)
 	if err == nil && alone {
@@ -79,7 +79,7 @@ func runOutboxFlush(ctx context.Context, cmd *command.Invocation) error {
 	if *timeout < 0 {
 		return command.Usagef("outbox flush: --timeout %v: want a duration such as 30s, or 0 for no limit", *timeout)
 	}
-	ctx, stop := command.UntilFirstSignal(ctx) // Ctrl-C must not leave the packets without a sender
+	ctx, stop := command.UntilFirstSignal(ctx) // catch Ctrl-C, so that a background sender can be started before exiting
 	defer stop()
 	inspections := make(chan struct{}, 8) // a server may have thousands of outboxes, and each inspection runs git
 	err := eachOutbox(cmd, func(o *outbox.Outbox) error {

@@ -43,7 +43,7 @@ func destinationOf(s command.Streams, addr string, args []string) (d outbox.Dest
 	return d, describeFiles(c, s, &d)
 }
 
-// describeFiles sets the key and the files of d, from credentials that are loaded.
+// describeFiles copies the key and the file paths from the credentials to d. The credentials must already be loaded.
 func describeFiles(c *command.Credentials, s command.Streams, d *outbox.Destination) error {
 	for _, f := range []struct {
 		flag, variable string
@@ -77,11 +77,11 @@ func endsWithProcess(path string) bool {
 	return credential.IsPipe(path) || path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/self/")
 }
 
-// outboxDialer chooses the node for an outbox's sender, which dials once at a time. The caller closes it.
+// outboxDialer chooses the node for an outbox's sender. It is not safe for concurrent use, and must be closed.
 type outboxDialer struct {
 	destination outbox.Destination
-	nodes       *nearby.Monitor // of destination; nil until a node was found
-	addr        string          // of the last connection
+	nodes       *nearby.Monitor // monitors the destination's nodes; nil until a node is found
+	addr        string          // the address of the last connection
 }
 
 // dial implements outbox.Dial. It connects like any command, but reads its settings from the destination instead of the environment.
@@ -110,7 +110,7 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 	return command.DialGRPC(ctx, o.addr, o.nodes, grpc.WithChainUnaryInterceptor(refuseIfLeft(o.nodes, o.addr)))
 }
 
-// refuseIfLeft makes the sender dial again once a better node than addr is known.
+// refuseIfLeft returns an interceptor that fails calls once the monitor prefers another node, so that the sender reconnects.
 func refuseIfLeft(nodes *nearby.Monitor, addr string) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if nodes.ShouldLeave(addr) {

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// maxOutboxRows limits each table of `outbox`. JSON has all rows.
+// maxOutboxRows limits the rows in each table that `outbox` prints. JSON output is not limited.
 const maxOutboxRows = 50
 
 func runOutboxShow(ctx context.Context, cmd *command.Invocation) error {
@@ -39,7 +39,7 @@ func runOutboxShow(ctx context.Context, cmd *command.Invocation) error {
 	return failed.Err()
 }
 
-// showOutbox fails if a packet was set aside or a Git update or an event was missed, so that scripts and monitors notice.
+// showOutbox prints an outbox's status. To alert scripts, it fails if a packet was set aside, or if a Git update or agent event was missed.
 func showOutbox(ctx context.Context, cmd *command.Invocation, dir string) error {
 	o, err := openNamedOutbox(cmd, dir, cmd.NArg() == 1)
 	if err != nil {
@@ -73,7 +73,7 @@ func printOutbox(w io.Writer, o *outbox.Outbox, s *outbox.Status) {
 	}
 	if s.Problem != "" {
 		fmt.Fprintf(w, "%s\t%s\n", map[bool]string{true: "why", false: "last attempt"}[s.Sending], command.Printable(s.Problem))
-		if !s.Unreachable { // the node's advice may name variables, which the sending process ignores
+		if !s.Unreachable { // suggest flags, because the error may suggest environment variables, which the sending process ignores
 			fmt.Fprintf(w, "remedy\tif a setting is wrong, give its flag, such as --key-file, to `outbox set %s`\n", command.Printable(command.ShellWord(s.Dir)))
 		}
 	}

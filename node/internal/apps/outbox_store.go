@@ -37,8 +37,8 @@ func recordOutbox(cmd *command.Invocation, dir string) (abs, destination string,
 	return o.Dir, o.Settings.String(), nil
 }
 
-// destinationChanges returns the settings that a command names for the outbox in dir. Variables count only for a new
-// outbox, so that changing something else does not redirect the packets to this shell's cluster.
+// destinationChanges returns the destination settings that a command specifies for the outbox in dir. Environment variables
+// apply only to a new outbox, so that changing an unrelated setting does not redirect the packets to another cluster.
 func destinationChanges(cmd *command.Invocation, dir string) (outbox.Destination, error) {
 	streams := cmd.Streams
 	if _, err := outbox.Open(dir); err == nil {
@@ -59,8 +59,8 @@ func configureOutbox(cmd *command.Invocation, dir string, change func(s *outbox.
 	return o, nil
 }
 
-// openToUninstall returns a hook's outbox, and how many of its packets wait or were set aside. The outbox is nil after
-// an error, and if dir has none.
+// openToUninstall opens a hook's outbox, and counts its waiting and set-aside packets. The returned outbox is nil if
+// dir is not an outbox, or if there is an error.
 func openToUninstall(dir string) (o *outbox.Outbox, packets uint64, err error) {
 	if o, err = outbox.Open(dir); errors.Is(err, outbox.ErrNoOutbox) {
 		return nil, 0, nil
@@ -83,16 +83,16 @@ func storeInOutbox(cmd *command.Invocation, dir string, p outbox.Packet) error {
 	return err
 }
 
-// storeAndStart stores all packets durably or none, and makes sure that a process sends them. It uses no network.
+// storeAndStart stores either all packets or none, and starts a sending process if necessary. It does not use the network.
 func storeAndStart(cmd *command.Invocation, o *outbox.Outbox, packets iter.Seq2[outbox.Packet, error]) (first int64, _ error) {
 	if o.HasSetAside() {
 		fmt.Fprintf(cmd.Err, "waystation: the outbox has packets that were refused and set aside: see `waystation outbox %s`\n", command.ShellWord(o.Dir))
 	}
-	defer startSending(cmd, o) // also after an error: the outbox may be full because its process has died
+	defer startSending(cmd, o) // start even after an error, because the outbox may be full after its sending process died
 	return o.Store(packets)
 }
 
-// outboxOfSender opens an outbox, or creates it with the command's settings. It refuses one with another destination.
+// outboxOfSender opens an outbox, or creates it with the command's settings. It fails if an existing outbox has a different destination.
 func outboxOfSender(cmd *command.Invocation, dir string) (*outbox.Outbox, error) {
 	o, err := outbox.Open(dir)
 	if err != nil && !errors.Is(err, outbox.ErrNoOutbox) {
@@ -120,7 +120,7 @@ func outboxOfSender(cmd *command.Invocation, dir string) (*outbox.Outbox, error)
 	return o, nil
 }
 
-// expandOutboxPath is for a folder that the user has typed.
+// expandOutboxPath checks an outbox path from the command line, and expands ~ in it.
 func expandOutboxPath(dir string) (string, error) {
 	if dir == "" {
 		return "", command.Usagef("the outbox's folder has no name: give one")
@@ -155,7 +155,7 @@ func concernsOnlyTheCaller(entry string) bool {
 	return strings.HasPrefix(name, "GIT_") || command.IsSecretVariable(entry) || name == config.AddrVariable || name == config.NamespaceVariable
 }
 
-// SendToOutbox is send with --outbox.
+// SendToOutbox implements `send --outbox`.
 func SendToOutbox(cmd *command.Invocation, dir string, template client.Packet, packets iter.Seq2[outbox.Packet, error], count int) error {
 	if cmd.Changed("timeout") {
 		return command.Usagef("send: --timeout has no effect with --outbox, which does not wait: leave it out, and wait with `outbox flush`")

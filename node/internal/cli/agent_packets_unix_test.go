@@ -47,7 +47,7 @@ func agentWrites(file, content string) string {
 	return fmt.Sprintf(`{"hook_event_name":"PostToolUse","tool_use_id":"t1","tool_name":"Write","tool_input":{"file_path":%q,"content":%q}}`, file, content)
 }
 
-// wantOmitted writes content to each file, and checks why its packet has none.
+// wantOmitted simulates an agent that writes each file, and checks the packet's reason for omitting the content.
 func (a installedAgent) wantOmitted(t *testing.T, dir, content string, reasons map[string]string) {
 	t.Helper()
 	for name, want := range reasons {
@@ -109,7 +109,7 @@ func TestAgentEventIsStoredOnceWithSeveralInstallations(t *testing.T) {
 	testkit.Equal(t, "packets", strings.Count(cli(t, "", "tail", "r", "--output=json").out, "\n"), 4)
 }
 
-// The responses are those of Claude Code 2.1.
+// The tool responses in this test have the format of Claude Code 2.1.
 func TestAgentDiffAppliesToEmptyFilesAndMixedLineEnds(t *testing.T) {
 	t.Parallel()
 	const abc = `{"type":"update","originalFile":"a\nb\nc\n","structuredPatch":[{"oldStart":1,"oldLines":3,"newStart":1,"newLines":3,"lines":`
@@ -117,7 +117,7 @@ func TestAgentDiffAppliesToEmptyFilesAndMixedLineEnds(t *testing.T) {
 	a, file := installAgent(t, "--repo=r", "-C", dir, "--addr", unusedAddr(t)), filepath.Join(dir, "f")
 	for _, c := range []struct {
 		tool, before, after, response string
-		announced                     bool // by PreToolUse, which earlier installations lack
+		announced                     bool // a PreToolUse event precedes the edit; older installations do not receive that event
 	}{
 		{"Write", "", "a\n", `{"type":"create"}`, true},
 		{"Write", "", "a\n", `{"type":"create"}`, false},

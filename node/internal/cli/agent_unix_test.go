@@ -18,7 +18,7 @@ import (
 
 const turnEvent = `{"hook_event_name":"Stop","session_id":"s1","last_assistant_message":"All done."}`
 
-// installedAgent is the answer of `agent install`, and the variables of its user.
+// installedAgent holds the JSON output of `agent install`, and the environment in which it ran.
 type installedAgent struct {
 	Settings, Outbox, Command string
 	env                       map[string]string
@@ -34,12 +34,12 @@ func installAgent(t *testing.T, args ...string) installedAgent {
 	return a
 }
 
-// runLine runs the installed command as an agent does, with another program in place of this one.
+// runLine runs the installed hook command in a shell, with the given program substituted for waystation.
 func (a installedAgent) runLine(t *testing.T, program string) (unread int) {
 	t.Helper()
 	_, args, _ := strings.Cut(a.Command, " agent hook ")
 	hook := exec.Command("/bin/sh", "-c", "{ "+program+" "+args)
-	event := strings.NewReader(strings.Repeat(" ", 1<<20) + turnEvent) // more than a pipe holds
+	event := strings.NewReader(strings.Repeat(" ", 1<<20) + turnEvent) // the event is larger than a pipe's buffer
 	hook.Stdin = event
 	if out, err := hook.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("the agent is disturbed: %v: %s", err, out)

@@ -35,7 +35,7 @@ func TestEmptyAndNotFoundAnswersNameTheirNamespace(t *testing.T) {
 	}
 }
 
-// Each hint is run as it was printed, in a namespace, for a group whose name needs quotes.
+// The test runs each suggested command exactly as printed. It uses a namespace, and a group name that needs shell quoting.
 func TestHintsAboutABlockedRepositoryWorkAsTyped(t *testing.T) {
 	startNode(t)
 	run := func(line string) commandResult {

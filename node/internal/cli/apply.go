@@ -19,7 +19,7 @@ import (
 )
 
 func runApply(ctx context.Context, cmd *command.Invocation) error {
-	_ = cmd.MarkHidden("namespace") // cannot fail: all commands that connect have it
+	_ = cmd.MarkHidden("namespace") // cannot fail, because every command that connects to a node has this flag
 	files := cmd.StringArrayP("file", "f", nil, "YAML or JSON `FILE` with namespaces, groups and schedules, or - for standard input (required)")
 	dryRun := cmd.Bool("dry-run", false, "show the difference, and change nothing")
 	if err := cmd.ParseFlags("-f FILE [flags]"); err != nil {

@@ -107,7 +107,7 @@ func outcomeOf(x *client.PacketResult, err error) (*client.PacketResult, error) 
 	return x, err
 }
 
-// noResultError says why a call's packet may still be waiting, and how to go on.
+// noResultError returns the error for a call that timed out. It explains why the packet may be waiting, and how to repeat the call.
 func noResultError(ctx context.Context, cmd *command.Invocation, p *client.Packet, group string, wait time.Duration) error {
 	again := "calling again would send a second packet: give --id to make a call repeatable"
 	if p.PacketID != "" {
@@ -217,7 +217,7 @@ func resultJSON(x *client.PacketResult) json.RawMessage {
 	if !x.ExpiresAt.IsZero() {
 		p.ExpiresAt = timestamppb.New(x.ExpiresAt)
 	}
-	without := []string{"duplicate"} // the client does not report it
+	without := []string{"duplicate"} // omit this field, because client.PacketResult does not have it
 	if !x.ContentDiffers {
 		without = append(without, "content_differs")
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// leftRunning tells a caller who stops waiting how to get the result of p, and how to cancel it.
+// leftRunning returns the message for an interrupted call. The message explains how to get the packet's result, or cancel the packet.
 func leftRunning(ctx context.Context, p *client.Packet, group string) string {
 	id := cmp.Or(p.PacketID, wire.ContentID(uint8(p.ContentEncoding), p.Kind, p.Content, p.Metadata))
 	args := "--by-id" + command.NamespaceArg(ctx)
@@ -27,8 +27,8 @@ func leftRunning(ctx context.Context, p *client.Packet, group string) string {
 		command.ShellWord(group), args)
 }
 
-// printAtSignal prints text when a signal arrives, until stop is called. The signal then ends the process as
-// usual, so that a shell also ends its loop.
+// printAtSignal prints the text if a signal arrives before stop is called. It then raises the signal again to end the
+// process, so that a shell loop around the command stops too.
 func printAtSignal(ctx context.Context, stderr io.Writer, text string) (stop func()) {
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM} {
@@ -44,7 +44,7 @@ func printAtSignal(ctx context.Context, stderr io.Writer, text string) (stop fun
 			signal.Stop(signals)
 			fmt.Fprintln(stderr, text)
 			if self, err := os.FindProcess(os.Getpid()); err != nil || self.Signal(s) != nil {
-				os.Exit(1) // Windows cannot send the signal
+				os.Exit(1) // on Windows, a process cannot send this signal to itself
 			}
 		}
 	})

@@ -18,7 +18,7 @@ func runCancel(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	if cmd.Changed("group") {
-		if *group == "" { // a script's unset variable must not cancel in all groups
+		if *group == "" { // refuse an empty value, so that an unset shell variable does not cancel the packet in all groups
 			return command.Usagef("cancel: --group has no value: give one, or leave it out")
 		}
 		if err := requireSupport(ctx, cmd, command.LevelCostly, "--group"); err != nil {

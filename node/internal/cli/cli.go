@@ -1,8 +1,8 @@
 // Package cli implements the command line: running a node, and the commands that talk to one.
 //
-// Start with commands and Main in cli.go. Each command has a file of its name, unless it is one of the programs in
-// package apps; serve.go runs a node. Package command has what all commands share. docs/reference/commands.md is
-// generated from the help texts. The tests that run a whole command line are here, also those for package apps.
+// Start with commands and Main in cli.go. Each command is in a file with its name, or in package apps. serve.go runs a
+// node. Package command contains the code that all commands share. docs/reference/commands.md is generated from the
+// help texts. All tests that run a whole command line are in this package, including the tests for package apps.
 package cli
 
 import (
@@ -27,7 +27,7 @@ const (
 	exitFailure     = 1 // refused or failed, or a node had to stop
 	exitUsage       = 2
 	exitUnreachable = 3
-	exitSuperseded  = 4 // call and result: the packet is finished, and its successor has the result
+	exitSuperseded  = 4 // returned by `call` and `result` if a later packet has superseded the packet
 )
 
 // errReported leads to exitFailure without a message, because the command has already printed the

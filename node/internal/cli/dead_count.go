@@ -65,7 +65,7 @@ func printErrorGroups(w io.Writer, sum *waystationv1.CountDeadLettersResponse) {
 	fmt.Fprintf(w, "\ndead letters: %d. With --until %s, a redrive or discard skips dead letters that arrive after this count\n", sum.GetCount(), sum.GetUntil().AsTime().Format(time.RFC3339Nano))
 }
 
-// incompleteError returns an error if an answer lacks partitions.
+// incompleteError returns an error if some partitions did not answer.
 func incompleteError(cmd *command.Invocation, unanswered []uint32) error {
 	if len(unanswered) == 0 {
 		return nil

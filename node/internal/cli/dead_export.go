@@ -59,7 +59,7 @@ func runDeadExport(ctx context.Context, cmd *command.Invocation) error {
 		return fmt.Errorf("dead export: %w", orOlderNode(req, err))
 	}
 	fmt.Fprintf(cmd.Err, "exported: %d\n", x.written)
-	cmd.Format = "text" // the file is the same with each --output, and so are the notes
+	cmd.Format = "text" // print the note below even with --output json, because that flag does not affect an export
 	cmd.NoteIfEmpty(ctx, x.written+x.missingContent, "dead letters")
 	if x.missingContent > 0 {
 		return fmt.Errorf("dead export: the content of %d dead letters is no longer kept", x.missingContent)
@@ -80,7 +80,7 @@ type deadExporter struct {
 	client                  *client.Client
 	node                    waystationv1.WaystationClient
 	req                     *waystationv1.ListDeadLettersRequest
-	only                    []*waystationv1.DeadLetterRef // if empty, all dead letters that req selects
+	only                    []*waystationv1.DeadLetterRef // the dead letters to export; if empty, all that match req are exported
 	origin                  deadfile.Origin
 	written, missingContent int
 }

@@ -37,7 +37,7 @@ func deadConditionFlags(fs *pflag.FlagSet) (apply func(deadRequest) error) {
 	fs.String("until", "", "only packets that were dead letters by `TIME`, such as the one that dead count prints")
 	return func(req deadRequest) (err error) {
 		for _, name := range []string{"error-group", "error-text"} {
-			if f := fs.Lookup(name); f.Changed && f.Value.String() == "" { // probably a script's unset variable
+			if f := fs.Lookup(name); f.Changed && f.Value.String() == "" { // an empty value probably comes from an unset shell variable
 				return command.Usagef("%s: --%s is empty: give a value, or leave the flag out", fs.Name(), name)
 			}
 		}
@@ -90,7 +90,7 @@ func timeFlag(fs *pflag.FlagSet, name, ageFlag string, at **timestamppb.Timestam
 	text := fs.Lookup(name).Value.String()
 	t, err := time.Parse(time.RFC3339Nano, text)
 	switch {
-	case err != nil || t.UnixMilli() <= 0: // 0 would mean no bound
+	case err != nil || t.UnixMilli() <= 0: // the node would treat a time of 0 as "no limit"
 		return command.Usagef("%s: --%s %q: want a time such as 2026-01-31T12:00:00Z; --%s takes an age", fs.Name(), name, text, ageFlag)
 	case fs.Changed(ageFlag):
 		return command.Usagef("%s: --%s and --%s set the same bound: leave one of them out", fs.Name(), name, ageFlag)
@@ -115,7 +115,7 @@ func lettersFlag(fs *pflag.FlagSet) (parse func() ([]*waystationv1.DeadLetterRef
 	}
 }
 
-// orOlderNode explains an older node's refusal of wire.NewFilterMark.
+// orOlderNode replaces the error with a clearer one if the node refused the request because it is too old for the request's filters.
 func orOlderNode(req deadRequest, err error) error {
 	reason := strings.TrimPrefix(req.GetReason(), wire.NewFilterMark)
 	known := reason == "" || slices.Contains(strings.Fields(strings.NewReplacer(",", "", " or", "").Replace(deadReasons)), reason)

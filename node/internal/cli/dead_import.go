@@ -145,7 +145,7 @@ func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 		line.PacketID = fmt.Sprintf("dead/%s/%s/%d", origin, line.Group, line.Sequence)
 	}
 	p, err := line.Packet()
-	p.Root = wire.UnknownRoot // newer packets may have been sent since
+	p.Root = wire.UnknownRoot // an imported packet must not supersede others, because they may be newer
 	return p, err
 }
 

@@ -44,7 +44,7 @@ func runDemo(ctx context.Context, cmd *command.Invocation) error {
 		return fmt.Errorf("demo: --http %q: %w: choose another address; port 0 picks a free port", *addr, err)
 	}
 
-	// The signals stay handled to the end, so that a second Ctrl-C does not interrupt the removal.
+	// Handle signals until the command returns, so that a second Ctrl-C does not interrupt the removal of the demo's folder.
 	ctx, stop := signal.NotifyContext(ctx, cmd.StopSignals()...)
 	defer stop()
 	return demo.Run(ctx, demo.Config{Console: console, Exposed: exposed, Environ: os.Environ(), In: cmd.In, Out: cmd.Out, JSON: cmd.JSON()})

@@ -39,7 +39,7 @@ func runDrain(ctx context.Context, cmd *command.Invocation) error {
 	return d.follow(ctx)
 }
 
-// previewLeaving is --dry-run of drain and remove.
+// previewLeaving implements `drain --dry-run` and `remove --dry-run`.
 func previewLeaving(ctx context.Context, cmd *command.Invocation, name string) error {
 	resp, err := describeWholeCluster(ctx, cmd)
 	if err != nil {
@@ -78,9 +78,9 @@ type drainWatcher struct {
 	node waystationv1.WaystationClient
 	name string // the node's name or id
 	wait time.Duration
-	last drainProgress // printed last, without its note and warning
+	last drainProgress // the progress that was printed last, without its note and warning
 
-	warning string // the node's answer to the request
+	warning string // the warning from the node's response to the drain request
 }
 
 // drainProgress is one line of the command's JSON output.
@@ -120,7 +120,7 @@ func followCluster(ctx context.Context, cmd *command.Invocation, node waystation
 	defer cancel()
 	for {
 		resp, err := node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-		if err != nil && ctx.Err() != nil { // one attempt is made even if the wait is over
+		if err != nil && ctx.Err() != nil { // the time limit has expired, so fetch the state once more without that limit
 			resp, err = cmd.Node.DescribeCluster(context.WithoutCancel(ctx), &waystationv1.DescribeClusterRequest{})
 		}
 		if err == nil {
@@ -160,7 +160,7 @@ func (d *drainWatcher) report(r *waystationv1.DescribeClusterResponse, x *waysta
 
 func (d *drainWatcher) print(p drainProgress) {
 	if d.cmd.JSON() {
-		_ = command.PrintJSON(d.cmd.Out, p) // the drain continues without a reader
+		_ = command.PrintJSON(d.cmd.Out, p) // ignore write errors, because they do not affect the drain
 		return
 	}
 	if p.Note != "" {

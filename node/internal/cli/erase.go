@@ -50,7 +50,7 @@ func awaitErasure(ctx context.Context, s command.Streams, conn waystationv1.Ways
 		step := min(time.Until(deadline), eraseCallWait)
 		q.WaitMs = uint32(max(step.Milliseconds(), 0))
 		x, err := conn.ErasePacket(limited, q, command.Within(step+command.CallTimeout))
-		if err != nil && q.GetSequence() == 0 && last.GetSequence() != 0 && last.GetUnorderedRepoId() == "" { // below level 13, an erase may delete the id
+		if err != nil && q.GetSequence() == 0 && last.GetSequence() != 0 && last.GetUnorderedRepoId() == "" { // below feature level 13, an erase may delete the id
 			q = &waystationv1.ErasePacketRequest{RepoId: q.GetRepoId(), Sequence: last.GetSequence()}
 			continue
 		}
@@ -58,7 +58,7 @@ func awaitErasure(ctx context.Context, s command.Streams, conn waystationv1.Ways
 			fmt.Fprintf(s.Err, "waystation: erase: stopped waiting: %v\n", err)
 			break
 		}
-		// Only the first call has found all the packets.
+		// Keep these fields from the earlier response, because only the first call finds all matching packets.
 		x.Sequence, x.Others, x.MoreMayExist, x.UnorderedRepoId = last.GetSequence(), last.GetOthers(), last.GetMoreMayExist(), last.GetUnorderedRepoId()
 		last = x
 	}

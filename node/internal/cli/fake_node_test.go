@@ -46,7 +46,7 @@ func connectTo(t *testing.T, addrs ...string) *command.Conn {
 	return n
 }
 
-// invoked returns an invocation that calls n.
+// invoked returns an Invocation that uses the given connection.
 func invoked(n *command.Conn, notes io.Writer) *command.Invocation {
 	cmd := command.NewInvocation(&command.Command{Name: "test"}, command.Streams{Err: notes}, nil)
 	cmd.Node = n

@@ -57,7 +57,7 @@ func headline(f *waystationv1.Finding) string {
 	return command.Printable(f.GetTitle() + " (" + strings.Join(subject, ", ") + ")")
 }
 
-// statusFindings is how many findings `status` names.
+// statusFindings is the maximum number of findings that `status` prints.
 const statusFindings = 5
 
 // noteWorstFindings prints findings after the output of `status`. It does so only in a terminal, because scripts and
@@ -77,7 +77,7 @@ func noteWorstFindings(ctx context.Context, cmd *command.Invocation, r *waystati
 	}
 }
 
-// listStuck is `repos --stuck`.
+// listStuck implements `repos --stuck`.
 func listStuck(ctx context.Context, cmd *command.Invocation, group string, limit uint32) error {
 	if group == "" {
 		return command.Usagef("repos: --stuck needs --group; `findings` names the groups that have stuck repositories")

@@ -22,15 +22,15 @@ func followFlag(fs *pflag.FlagSet) *bool {
 type follower struct {
 	cmd     *command.Invocation
 	started bool
-	shown   []byte // of the latest attempt; the node limits its size
+	shown   []byte // the output printed for the latest attempt; the node limits its size
 }
 
 // outputLine is a line of --follow with --output json. The last line is the result, as without --follow.
 type outputLine struct {
 	Event   string `json:"event"` // attempt, output or truncated
 	Attempt uint32 `json:"attempt"`
-	Text    string `json:"text,omitempty"` // the bytes if they are valid UTF-8, as in the events over HTTP
-	Data    []byte `json:"data,omitempty"` // any other bytes
+	Text    string `json:"text,omitempty"` // the output, if it is valid UTF-8
+	Data    []byte `json:"data,omitempty"` // the output, if it is not valid UTF-8
 }
 
 // follow prints the events, and returns the outcome.
@@ -76,7 +76,7 @@ func (f *follower) print(e *client.OutputEvent) error {
 	return nil
 }
 
-// note prints to standard error, on a new line in a terminal that also shows the output.
+// note prints a message to standard error. If a terminal also shows the live output, the message starts on a new line.
 func (f *follower) note(text string) {
 	f.endLine()
 	fmt.Fprintln(f.cmd.Err, "waystation:", text)
@@ -90,7 +90,7 @@ func (f *follower) endLine() {
 	}
 }
 
-// showResult is like the function of that name, but leaves out the part of the result that the live output has shown.
+// showResult prints the packet's result, except for the part that was already printed as live output.
 func (f *follower) showResult(x *client.PacketResult) error {
 	var fallback struct {
 		PrimaryError string `json:"primary_error"`
@@ -100,7 +100,7 @@ func (f *follower) showResult(x *client.PacketResult) error {
 	case len(f.shown) == 0:
 	case x.State != client.ResultDone:
 		f.endLine()
-	case bytes.HasPrefix(f.shown, x.Value): // also without a result
+	case bytes.HasPrefix(f.shown, x.Value): // the result is empty, or was already printed completely
 		return nil
 	case bytes.HasPrefix(x.Value, f.shown):
 		rest.Value = x.Value[len(f.shown):]

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// withoutHooks runs a script of gitHistory in dir, where no hook sees it.
+// withoutHooks runs a script in dir with Git's hooks disabled. The script can use the same helpers as in gitHistory.
 func withoutHooks(t *testing.T, dir, script string) {
 	t.Helper()
 	gitHistory(t, "cd "+command.ShellWord(dir)+`; git() { command git -c core.hooksPath=/dev/null "$@"; }; `+script)
@@ -94,7 +94,7 @@ func TestGitCommandsOfRootActAsTheOwner(t *testing.T) {
 		t.Skip("it needs root")
 	}
 	t.Parallel()
-	dir := testkit.Must(os.MkdirTemp("", "owner")) // the owner could not reach t.TempDir
+	dir := testkit.Must(os.MkdirTemp("", "owner")) // avoid t.TempDir, because other users cannot access it
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	run := func(uid uint32, script string) commandResult {
 		cmd := exec.Command("sh", "-ec", script, testkit.Must(os.Executable()), unusedAddr(t))

@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// gitHistory returns a working copy that script has filled. `commit NAME` commits all files.
+// gitHistory creates a Git working copy, runs a script in it, and returns its path. In the script, `commit NAME` commits all files.
 func gitHistory(t *testing.T, script string) string {
 	t.Helper()
 	if os.Getenv("GIT_DIR") != "" {
@@ -58,7 +58,7 @@ func TestGitBackfillStopsAtRefusedPackets(t *testing.T) {
 	cli(t, "", "git", "backfill", "-C", dir).says(t, exitFailure, "retry or drop them first")
 }
 
-// The ledger's copy lacks the record of the packet, as after a kill. The next hook may run days later.
+// The test removes the packet's record from the ledger to simulate a killed hook. The next hook then stores the packet again.
 func TestGitPacketThatIsStoredAgainHasTheSamePosition(t *testing.T) {
 	t.Parallel()
 	dir := gitHistory(t, "commit a")
@@ -119,7 +119,7 @@ func TestGitBackfillSurvivesAnOutage(t *testing.T) {
 	serve(t, cfg)
 	var out, errs testkit.Buffer
 	for _, args := range [][]string{{"git", "backfill", "-C", dir}, {"tail", "r", "--from", "1", "--output", "json", "--addr", cfg.Listen}} {
-		if Main(t.Context(), command.Streams{Out: &out, Err: &errs, Getenv: variables(t, nil)}, args) != exitOK { // cli() times out after a minute
+		if Main(t.Context(), command.Streams{Out: &out, Err: &errs, Getenv: variables(t, nil)}, args) != exitOK { // avoid cli(), which times out after a minute
 			t.Fatalf("%v: %s", args, errs.String())
 		}
 	}

@@ -74,7 +74,7 @@ func runGroupPurge(ctx context.Context, cmd *command.Invocation) error {
 	return purge(ctx, cmd, cmd.Arg(0), *mark)
 }
 
-// countForPurge prints the count, and returns its mark. With JSON, only the last response is printed.
+// countForPurge prints how many packets a purge would remove, and returns the value for --mark. With JSON, it prints only if no purge follows.
 func countForPurge(ctx context.Context, cmd *command.Invocation, group string, purgeFollows bool) (mark string, err error) {
 	q := &waystationv1.PurgeGroupRequest{Group: group}
 	x, err := cmd.Node.PurgeGroup(ctx, q)

@@ -64,7 +64,7 @@ func TestNodeStopsGracefullyWhenItsTerminalCloses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer master.Close()
-	_ = unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0) // the next calls fail if this one does
+	_ = unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0) // if unlocking fails, opening the terminal fails below
 	number, _ := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
 	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
@@ -72,7 +72,7 @@ func TestNodeStopsGracefullyWhenItsTerminalCloses(t *testing.T) {
 	}
 	defer terminal.Close()
 	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGHUP) // so that the node does not inherit a nohup around the tests
+	signal.Notify(signals, syscall.SIGHUP) // catch SIGHUP, so that the node does not ignore it when the tests run under nohup
 	defer signal.Stop(signals)
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), childCommand+"="+strings.Join(loneNodeFlags(t.TempDir()), "\n"))

@@ -43,7 +43,7 @@ func newKeyFlags(cmd *command.Invocation) keyFlags {
 	return keyFlags{cmd, cmd.Bool("cluster", false, "use the keys of the whole cluster instead of a namespace's; they may have admin, monitor or read")}
 }
 
-// parseKeyArgs parses the arguments of a command that names one key, or none.
+// parseKeyArgs parses the arguments of a `key` subcommand. The argument says whether the subcommand takes a key's name.
 func (f keyFlags) parseKeyArgs(named bool) (err error) {
 	if named {
 		err = f.ParseOperands("NAME [flags]", 1, "want the name of one key")
@@ -313,7 +313,7 @@ func grantText(g *waystationv1.Grant) string {
 	return command.Printable(text)
 }
 
-// keysJSON converts keys for a larger answer. The result is never nil.
+// keysJSON encodes keys for embedding in a larger JSON object. The result is never nil.
 func keysJSON(keys []*waystationv1.Key) []json.RawMessage {
 	list := make([]json.RawMessage, len(keys))
 	for i, k := range keys {

@@ -72,7 +72,7 @@ func groupState(g *waystationv1.Group) string {
 		state += ",limited_by=" + command.Printable(by)
 	}
 	if c.GetHeldUntil() != nil {
-		state += ",held_until=" + c.GetHeldUntil().AsTime().Local().Format(time.RFC3339) // without a space, which would split the column
+		state += ",held_until=" + c.GetHeldUntil().AsTime().Local().Format(time.RFC3339) // RFC 3339 has no spaces, which would split the column
 	}
 	if c.GetDebounced() > 0 {
 		state += fmt.Sprintf(",debounced=%d", c.GetDebounced())
@@ -83,7 +83,7 @@ func groupState(g *waystationv1.Group) string {
 	return state
 }
 
-// rankTimeout limits the call of `repos`. A node gives up after 45 s.
+// rankTimeout is the timeout of the request that `repos` makes. It exceeds the node's own limit of 45 s.
 const rankTimeout = time.Minute
 
 func runRepos(ctx context.Context, cmd *command.Invocation) error {

@@ -32,18 +32,18 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == childFlag {
 		os.Exit(child(os.Args[2]))
 	}
-	if len(os.Args) > 1 && (os.Args[1] == "outbox" || os.Args[1] == "git") { // an outbox's sending process, or a Git hook
+	if len(os.Args) > 1 && (os.Args[1] == "outbox" || os.Args[1] == "git") { // the test binary was started as an outbox's sending process or a Git hook
 		os.Exit(Main(context.Background(), command.OSStreams(), os.Args[1:]))
 	}
 	if args := os.Getenv(childCommand); args != "" {
 		_ = os.Unsetenv(childCommand) // its own children must not run Main
 		os.Exit(Main(context.Background(), command.OSStreams(), strings.Split(args, "\n")))
 	}
-	home := testkit.Must(os.MkdirTemp("", "home")) // the nodes register there
+	home := testkit.Must(os.MkdirTemp("", "home")) // use a temporary home folder, because nodes register themselves in it
 	for _, name := range homeVariables {
 		_ = os.Setenv(name, home)
 	}
-	_ = flag.Set("test.parallel", "6") // most tests wait for a node's timers; the command line overrides this
+	_ = flag.Set("test.parallel", "6") // raise the default, because most tests only wait for a node's timers
 	code := testkit.RunTests(m)
 	_ = os.RemoveAll(home)
 	os.Exit(code)
@@ -101,7 +101,7 @@ func quickConfig(t *testing.T) config.Config {
 	return cfg
 }
 
-// nodeOfTest has the address of the node that startNode has started, by the name of the test.
+// nodeOfTest maps a test's name to the address of the node that startNode started for the test.
 var nodeOfTest sync.Map
 
 // startNode makes the test parallel, and runs a node. The commands of the test and of its subtests get the
@@ -119,8 +119,8 @@ func startNode(t *testing.T, changes ...func(*config.Config)) *config.Endpoints 
 	return e
 }
 
-// startLocalNode runs the only node of the machine, for a test that changes the process. Its data folder is in a
-// temporary current folder, where commands find it.
+// startLocalNode runs a node for a test that changes process-wide state, and so cannot be parallel. It changes to a
+// temporary working directory and uses the default data folder, so that commands find the node without an address.
 func startLocalNode(t *testing.T) *config.Endpoints {
 	t.Helper()
 	isolate(t)
@@ -131,7 +131,7 @@ func startLocalNode(t *testing.T) *config.Endpoints {
 	return e
 }
 
-// serveFolder runs the node whose data folder a command has made.
+// serveFolder runs a node on an existing data folder.
 func serveFolder(t *testing.T, dir, name string) *config.Endpoints {
 	t.Helper()
 	cfg := testConfig(t)
@@ -225,7 +225,7 @@ func mustRun(t *testing.T, stdin string, args ...string) {
 	}
 }
 
-// runningCommand is a command that runs beside the test.
+// runningCommand is a command that runs concurrently with the test.
 type runningCommand struct {
 	out, errs testkit.Buffer
 	stop      func() commandResult // cancels the command, and waits for its end

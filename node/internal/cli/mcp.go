@@ -21,7 +21,7 @@ func runMCP(ctx context.Context, cmd *command.Invocation) error {
 		return command.Usagef("mcp: --lease %v: want 1s to 12h", *lease)
 	}
 	if cmd.OfProcess {
-		// The signals stay caught while the leases are settled, since agents send several in a row.
+		// Keep catching signals while the leases are settled at shutdown, because agents send several signals in a row.
 		var restore func()
 		ctx, restore = signal.NotifyContext(ctx, cmd.StopSignals()...)
 		defer restore()

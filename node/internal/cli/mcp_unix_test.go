@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// underNohup is read before any test has caught SIGHUP. From then on signal.Ignored is false, although child
-// processes ignore the signal again.
+// underNohup is true if the tests were started with SIGHUP ignored. It is evaluated at startup, because signal.Ignored
+// returns false once any test has caught SIGHUP, even though child processes still ignore the signal.
 var underNohup = signal.Ignored(syscall.SIGHUP)
 
 // mcpProcess is `waystation mcp` with its client.
@@ -45,7 +45,7 @@ func startMCP(t *testing.T, args ...string) *mcpProcess {
 	return &mcpProcess{session, cmd, in}
 }
 
-// call checks that the answer contains want, and returns its structured form.
+// call calls an MCP tool, checks that the answer contains the wanted text, and returns the answer's structured content.
 func (p *mcpProcess) call(t *testing.T, tool string, in map[string]any, want string) map[string]any {
 	t.Helper()
 	result, err := p.CallTool(t.Context(), &mcp.CallToolParams{Name: tool, Arguments: in})

@@ -233,7 +233,7 @@ func until(t *testing.T, what string, ok func() bool) {
 	testkit.Until(t, time.Minute, 20*time.Millisecond, what, ok)
 }
 
-// mirrorGroups is a scripted source's answer once the mirror has created its group.
+// mirrorGroups is the fake source node's response to ListGroups after the mirror has created its group.
 const mirrorGroups = `ListGroups groups{name:"mirror-b" settings{order_policy:"block"}} groups{name:"m"}`
 
 func TestMirrorOpensItsWorker(t *testing.T) {
@@ -255,7 +255,7 @@ func TestMirrorOpensItsWorker(t *testing.T) {
 		}
 		commandResult{out: strings.Join(source.Requests(), "\n")}.says(t, 0,
 			fmt.Sprintf(`CreateGroup {"name":%q`, x.group), fmt.Sprintf(`Work {"open":{"group":%q`, x.group), fmt.Sprintf(`"max_batch":%d,"credit":%d`, x.batch, x.credit),
-			`"existing_group":true`) // a group that is gone means that the namespace may have been made anew
+			`"existing_group":true`) // the mirror must not recreate a missing group, because the whole namespace may have been recreated
 	}
 }
 

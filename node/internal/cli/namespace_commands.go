@@ -68,7 +68,7 @@ func runNamespacePut(ctx context.Context, cmd *command.Invocation) error {
 	if creating {
 		_, err = cmd.Node.CreateNamespace(ctx, &waystationv1.CreateNamespaceRequest{Name: name, Settings: given})
 	} else {
-		warnings, _ := apply.Deletions(ctx, cmd.Node, name, given) // the update reports the error
+		warnings, _ := apply.Deletions(ctx, cmd.Node, name, given) // ignore the error, because UpdateNamespace reports the same problem
 		command.PrintWarnings(cmd.Streams, cmd.Name(), warnings)
 		_, err = cmd.Node.UpdateNamespace(ctx, &waystationv1.UpdateNamespaceRequest{Name: name, Settings: given})
 	}

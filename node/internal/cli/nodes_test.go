@@ -79,7 +79,7 @@ func TestDrainStopRemove(t *testing.T) {
 	do("drain", "three", "--output", "json").says(t, 0, `{"node":"three"`, `"holds":0,"partitions":2,"done":true}`)
 	stop["three"]()
 	do("remove", "three").says(t, 0, "no longer a node of the cluster", "--data-dir")
-	if r := do("nodes"); r.code != 0 || strings.Contains(r.out, "\nthree ") { // moves and events may still name it
+	if r := do("nodes"); r.code != 0 || strings.Contains(r.out, "\nthree ") { // match only a row's start, because moves and events may mention the node
 		t.Errorf("a removed node is shown: %+v", r)
 	}
 	do("drain", "three").says(t, 1, "no node")

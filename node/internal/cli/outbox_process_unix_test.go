@@ -29,7 +29,7 @@ func outboxProcess(home, stdin string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// outboxOfProcesses returns a folder whose sending process ends with the test, and a home.
+// outboxOfProcesses returns an outbox folder and a home folder. The outbox's sending process is stopped when the test ends.
 func outboxOfProcesses(t *testing.T) (dir, home string) {
 	dir, home = filepath.Join(t.TempDir(), "outbox"), t.TempDir()
 	t.Cleanup(func() {
@@ -40,8 +40,8 @@ func outboxOfProcesses(t *testing.T) (dir, home string) {
 	return dir, home
 }
 
-// Nothing here flushes: the process that the senders start must outlast the node's absence by itself. Every other
-// sender is killed at a random point of its run.
+// The test never runs `outbox flush`, so the background process must keep retrying until the node is up. Every second
+// sender is killed at a random moment.
 func TestOutboxWithKilledSendersAndANodeThatIsAway(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
@@ -89,7 +89,8 @@ func TestOutboxWithKilledSendersAndANodeThatIsAway(t *testing.T) {
 	}
 }
 
-// Most of a sending process's time lies between a call and the removal of its file, so most kills cause a resend.
+// Most kills cause a resend, because the sending process spends most of its time between sending a packet and removing the packet's
+// file.
 func TestOutboxWithAKilledSendingProcess(t *testing.T) {
 	c := dialed(t, startNode(t).Addresses.GRPC)
 	dir, home := outboxOfProcesses(t)
@@ -126,7 +127,7 @@ func TestOutboxSendingProcessIsDetachedAndEndsWithItsFolder(t *testing.T) {
 	testkit.NoError(t, cmd.Run())
 	testkit.NoError(t, w.Close())
 	testkit.NoError(t, r.SetReadDeadline(time.Now().Add(time.Minute)))
-	out, err := io.ReadAll(r) // as git and coding agents do
+	out, err := io.ReadAll(r) // read until EOF, as Git and coding agents do with a hook's output
 	testkit.NoError(t, err)
 	testkit.Equal(t, "output", string(out), "r outbox 1\n")
 

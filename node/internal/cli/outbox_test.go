@@ -30,7 +30,7 @@ func outboxArgs(line, dir string) []string {
 	return args
 }
 
-// flushFailsWith flushes until the outbox names the reason why its packets wait.
+// flushFailsWith repeats `outbox flush` until it fails with the given exit code and reason.
 func flushFailsWith(t *testing.T, dir string, code int, reason string) {
 	t.Helper()
 	var timeout time.Duration
@@ -50,8 +50,8 @@ func outboxContents(t *testing.T, c *client.Client, repo string) (contents []str
 	return contents
 }
 
-// The copy has the packets that were already sent, as a folder does after a crash between a receipt and the
-// removal of its file. No packet here has an id of its user's, so the dedup window plays no part.
+// The copied outbox still contains packets that were already sent, like an outbox that crashed before removing their
+// files. The test sets no packet ids, so the result does not depend on the dedup window.
 func TestOutboxThatWasCopiedSendsOldPacketsOnceAndLosesNoNewOne(t *testing.T) {
 	c, dir, copied := dialed(t, startNode(t).Addresses.GRPC), t.TempDir(), t.TempDir()
 	cli(t, "", "send", "--outbox", dir, "--repo", "r", file(t, "a", "same"), file(t, "b", "same")).says(t, exitOK, "r outbox 1\nr outbox 2\n")
@@ -107,11 +107,11 @@ func TestOutboxWaitsUntilItsSettingsAreRight(t *testing.T) {
 	flushFailsWith(t, dir, exitUnreachable, "could not reach")
 	first.run("x", "send", "--outbox", dir, "--repo", "api/a").says(t, exitFailure, "another address", "nothing was stored")
 
-	first.run("", "outbox", "set", dir, "--max-packets", "9").says(t, exitOK, wrong.env[config.AddrVariable], "9 packets") // ignores the variables
+	first.run("", "outbox", "set", dir, "--max-packets", "9").says(t, exitOK, wrong.env[config.AddrVariable], "9 packets") // the address stays unchanged
 	mustRun(t, "", "outbox", "set", dir, "--addr", root.GRPC)
 	flushFailsWith(t, dir, exitFailure, "--tls-ca")
 	first.run("", "outbox", "set", dir, "--replace").says(t, exitOK, "9 packets")
-	mustRun(t, "1", "send", "--outbox", dir, "--repo", "web") // needs no settings now
+	mustRun(t, "1", "send", "--outbox", dir, "--repo", "web") // the sender inherits the outbox's connection settings
 	cli(t, "", "outbox", "flush", dir).says(t, exitFailure, "set aside")
 	cli(t, "", "outbox", dir).says(t, exitFailure, "does not reach")
 

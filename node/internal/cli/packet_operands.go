@@ -6,15 +6,15 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// packetName is how a command's operands REPO PACKET name a packet.
+// packetName identifies a packet. It is parsed from a command's operands REPO and PACKET.
 type packetName struct {
 	repo     string
-	id       string // empty if only the sequence counts
+	id       string // the packet id, or "" if the packet is selected by sequence only
 	sequence uint64
-	byID     bool // id never counts as a sequence
+	byID     bool // --by-id was given, so a numeric id is never treated as a sequence
 }
 
-// orSequence reports whether id counts as a sequence if no packet has that id.
+// orSequence reports whether p.id should be tried as a sequence number when no packet has that id.
 func (p packetName) orSequence() bool {
 	n, err := strconv.ParseUint(p.id, 10, 64)
 	return !p.byID && err == nil && n != 0 && strconv.FormatUint(n, 10) == p.id

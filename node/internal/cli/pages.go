@@ -8,13 +8,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// paged is a request or an answer of a listing.
+// paged is a request or response of a paginated listing.
 type paged interface {
 	proto.Message
 	GetCursor() string
 }
 
-// eachPage calls list until an answer has no cursor, and passes each answer to visit. It changes the cursor of q.
+// eachPage requests all pages of a listing, and passes each response to the callback. It modifies the request's cursor.
 func eachPage[Q, A paged](ctx context.Context, list func(context.Context, Q, ...grpc.CallOption) (A, error), q Q, visit func(A) error) error {
 	for {
 		page, err := list(ctx, q)

@@ -29,7 +29,7 @@ func (f certFolder) leaf(t *testing.T, name string) *x509.Certificate {
 	return list[0]
 }
 
-// renewClient replaces the certificate ci. Unlike the command, it allows any lifetime.
+// renewClient replaces the client certificate "ci". Unlike the command line, it allows any lifetime.
 func (f certFolder) renewClient(t *testing.T, valid time.Duration) {
 	t.Helper()
 	if _, err := (certs.Folder{Path: string(f), Replace: true}).CreateClient("ci", valid); err != nil {
@@ -67,13 +67,14 @@ func TestLongCommandsOutliveTheirFirstCertificate(t *testing.T) {
 		n = n.with(config.TargetVariable(name), n.env[name])
 	}
 	n.run("", "namespace", "create", "copy").says(t, exitOK)
-	// On a slow machine the certificate can expire before the commands have started.
+	// Retry with a longer lifetime, because on a slow machine the certificate can expire before the commands start.
 	for valid := 2 * time.Second; !outlivesCertificate(t, n, f, valid); {
 		valid *= 2
 	}
 }
 
-// outlivesCertificate follows a mirror's target. It returns false if the commands have started too late.
+// outlivesCertificate checks that `mirror` and `tail -f` keep working after their first certificate expires. It returns false if they
+// started too late.
 func outlivesCertificate(t *testing.T, n *tlsNode, f certFolder, valid time.Duration) bool {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 )
 
-// TestScripts runs the commands of testdata/script against a fakenode.Node. The input is a command line, then the node's
-// answers. The output has the requests (>), standard output, standard error (!) and the exit code. With the argument json
-// the command is repeated with --output json; with faults it is repeated with each of its calls failing.
+// TestScripts runs the cases in testdata/script against a fakenode.Node. A case's input is a command line, followed by the node's
+// responses. Its output lists the requests (>), standard output, standard error (!) and the exit code. The argument "json"
+// repeats the command with --output json. The argument "faults" repeats the command once for each call, and makes that call fail.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/script", func(t *testing.T, file string) {
 		datadriven.RunTest(t, file, func(t *testing.T, d *datadriven.TestData) string {

@@ -94,12 +94,12 @@ func runSend(ctx context.Context, cmd *command.Invocation) error {
 	return (&sender{client: c, timeout: *timeout, output: cmd.Format, out: cmd.Out, stderr: cmd.Err}).run(ctx, fileInputs(packet, cmd.Streams, names))
 }
 
-// timeoutFlag adds the flag for sender.timeout. Its default is finite, so that a script learns of a failure.
+// timeoutFlag defines --timeout. There is a limit by default, so that a script gets an error instead of waiting forever.
 func timeoutFlag(fs *pflag.FlagSet) *time.Duration {
 	return fs.Duration("timeout", 30*time.Second, "give up when the connection or the next receipt takes longer than `DURATION`; 0 waits for receipts without a limit")
 }
 
-// dialWithin limits dial to the value of --timeout.
+// dialWithin calls the dial function with the time limit from --timeout.
 func dialWithin(ctx context.Context, timeout time.Duration, dial func(context.Context) (*client.Client, error)) (*client.Client, error) {
 	if timeout < 0 {
 		return nil, command.Usagef("--timeout %v: want a duration such as 30s, or 0 for no limit", timeout)

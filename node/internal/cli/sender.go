@@ -40,10 +40,10 @@ type packetInput struct {
 // sendResult is one packet's receipt or error.
 type sendResult struct {
 	name      string
-	id        string // of the packet, or ""
-	byContent bool   // the node derives the id
+	id        string // the packet id, or ""
+	byContent bool   // the node derives the packet id from the content
 	repo      string
-	flag      string // see command.NamespaceArg
+	flag      string // the --namespace flag to append to suggested commands, or ""
 	receipt   client.Receipt
 	err       error
 }
@@ -84,7 +84,7 @@ func (s *sender) run(ctx context.Context, items iter.Seq[packetInput]) error {
 		case a = <-p.done:
 		case <-time.After(wait):
 			refused.Store(true)
-			_ = p.client.Close() // only Close fails the packets that a silent node has received
+			_ = p.client.Close() // closing the client is the only way to fail packets that were sent to an unresponsive node
 			a, wait = <-p.done, 0
 		case <-ctx.Done():
 			return ctx.Err()

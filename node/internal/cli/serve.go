@@ -45,7 +45,7 @@ func runServe(ctx context.Context, s command.Streams, args []string) error {
 	err = server.Run(ctx, cfg, s.Out, logger, server.Hooks{Reload: s.Hangups.C})
 	if server.AwaitDiskSpace(ctx, err, &cfg, logger) {
 		if s.OfProcess {
-			s.Hangups.Stop() // so that nohup's setting is inherited
+			s.Hangups.Stop() // stop catching SIGHUP, so that the restarted program still ignores it under nohup
 		}
 		err = errors.Join(err, host.Reexec())
 	}

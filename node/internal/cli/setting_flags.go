@@ -14,10 +14,10 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// wordCluster clears any setting that can be cleared with a word. The setting's own word and 0 have the same effect.
+// wordCluster is a flag value that clears a setting, like 0. It is accepted by every setting that has its own keyword for clearing.
 const wordCluster = "cluster"
 
-// textFlag keeps a flag's text, which may also be a word instead of a value of its type.
+// textFlag stores a flag's value unparsed, because the value may be a keyword instead of a value of the flag's type.
 type textFlag struct{ text, kind string }
 
 // String implements pflag.Value.
@@ -117,7 +117,7 @@ func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Messag
 }
 
 func readRateFlag(text string, s setting.Setting, m protoreflect.Message) error {
-	if n, err := strconv.ParseUint(text, 0, 32); err == nil { // like other numeric flags, it takes 1_000
+	if n, err := strconv.ParseUint(text, 0, 32); err == nil { // base 0 accepts 1_000, as other numeric flags do
 		m.Set(s.Field, s.Number(n))
 	} else if err := apijson.SetRate(m, s.Field, text); err != nil {
 		return fmt.Errorf("%q: %w", text, err)

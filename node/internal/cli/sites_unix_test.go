@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// route is a way to a node that has a delay, and can be cut without an error.
+// route is a proxy to a node that adds latency. When it is cut, traffic stops without a connection error.
 type route struct {
 	addr  string
 	delay time.Duration
@@ -55,7 +55,7 @@ func (r *route) carry(from io.Reader, to io.WriteCloser) {
 	}
 }
 
-// The leases are shorter than gRPC's keepalive, and than a call's time limit.
+// The commands must fail over before their leases expire. The leases are shorter than both gRPC's keepalive time and a call's timeout.
 func TestCommandsOutlastASiteThatIsCutOff(t *testing.T) {
 	node, proceed := startNode(t).Addresses.GRPC, filepath.Join(t.TempDir(), "proceed")
 	far, near := startRoute(t, node, 40*time.Millisecond), startRoute(t, node, 0)

@@ -93,7 +93,7 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	fmt.Fprintf(w, "partitions\t%d, %d without a leader\n", len(r.GetPartitions()), countLeaderless(r))
 	if len(r.GetPartitions()) > 0 {
 		copies := fmt.Sprint(minDurableCopies(r))
-		if copies == "0" && countLeaderless(r) > 0 { // only a leader knows what was acknowledged
+		if copies == "0" && countLeaderless(r) > 0 { // only a partition's leader knows the number of copies
 			copies = "unknown"
 		}
 		fmt.Fprintf(w, "durable copies\t%s\n", copies)

@@ -27,7 +27,7 @@ type tailer struct {
 	from   uint64
 
 	full, raw   bool
-	namespaceID uint32 // of the first page; see ReadPacketsResponse
+	namespaceID uint32 // the id from the first page; a different id later means that the namespace was recreated
 }
 
 // runTail shows packets without taking a lease, as tail(1) shows lines.

@@ -21,7 +21,7 @@ func (t *tailer) print(ctx context.Context, w io.Writer, page *waystationv1.Read
 		return command.PrintJSONLines(w, page.GetPackets())
 	}
 	groups := sync.OnceValue(func() []*waystationv1.Group {
-		resp, _ := t.node.ListGroups(ctx, &waystationv1.ListGroupsRequest{}) // without groups, no packet is marked
+		resp, _ := t.node.ListGroups(ctx, &waystationv1.ListGroupsRequest{}) // after an error, packets are printed without notes about groups
 		return resp.GetGroups()
 	})
 	for _, p := range page.GetPackets() {
@@ -36,8 +36,8 @@ func (t *tailer) print(ctx context.Context, w io.Writer, page *waystationv1.Read
 	return nil
 }
 
-// format returns a packet's line, and with --full its content below. The kind comes last, because
-// scripts may already use the other columns.
+// format returns the output line for a packet, followed by the content with --full. The kind is the last column,
+// because existing scripts may rely on the positions of the other columns.
 func (t *tailer) format(stored *waystationv1.StoredPacket, groups func() []*waystationv1.Group) string {
 	p := stored.GetPacket()
 	text := fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%s", stored.GetSequence(), stored.GetAcceptedAt().AsTime().Local().Format(time.DateTime),

@@ -41,7 +41,7 @@ func TestCommandsDoNotWaitToRetryAnExport(t *testing.T) {
 }
 
 func TestCommandsExportTheirSpans(t *testing.T) {
-	startLocalNode(t) // before the variable is set, so that the node exports nothing
+	startLocalNode(t) // start the node before setting the OTEL_ variables, so that only the commands export spans
 	c, header := otlptest.Start(t), make(chan string, 1)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", c.URL)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -87,7 +87,7 @@ func TestUnclaimedPacketsMakeRoomUnderTheDiskLimit(t *testing.T) {
 	startNode(t)
 	expectLine(t, exitOK, "", "namespace set default --keep 1h --disk-bytes 100KiB")
 	expectLine(t, exitOK, "", "group create ci --kinds push --max-attempts 1")
-	for i := range 12 { // twice the limit, in all partitions
+	for i := range 12 { // send twice the disk limit, spread over all partitions
 		expectLine(t, exitOK, "", fmt.Sprintf("send --repo kept%d --kind push --timeout 10s", i))
 		expectLine(t, exitOK, "", "work --group ci --max 1 -- true")
 		expectLine(t, exitOK, "", fmt.Sprintf("send --repo untaken%d --kind puhs --timeout 10s", i))

@@ -50,7 +50,7 @@ func TestCheckout(t *testing.T) {
 	var command int
 	testkit.Must(fmt.Fscan(out, &command))
 	testkit.NoError(t, killed.Process.Kill())
-	_ = syscall.Kill(command, syscall.SIGKILL) // it may have ended with its worker
+	_ = syscall.Kill(command, syscall.SIGKILL) // the command may already have exited with its worker
 	_ = killed.Wait()
 	testkit.Equal(t, "the killed worker's worktree and lock", len(worktrees()), 2)
 	cli(t, "", work("--max 1", "sh", "-c", "./build.sh")...).says(t, exitOK, "theirs")
@@ -62,7 +62,7 @@ func TestCheckout(t *testing.T) {
 	testkit.Equal(t, "clones in the home folder", len(testkit.Must(filepath.Glob("other/v1/fetched/*/refs/packets"))), 1)
 }
 
-// A fetch that the worker's end interrupts costs no attempt, and one that fails costs one.
+// A failed fetch counts as an attempt. A fetch that is interrupted by the worker's shutdown does not.
 func TestCheckoutWithAFailingOrigin(t *testing.T) {
 	startNode(t)
 	fetching := make(chan struct{}, 1)

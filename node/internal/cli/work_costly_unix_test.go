@@ -18,7 +18,7 @@ func workScript(flags, script string) []string {
 	return append(strings.Fields("work "+flags+" -- sh -c"), script)
 }
 
-// newFIFO returns a named pipe, through which a test lets a command go on.
+// newFIFO creates a named pipe on which a command can block. Calling release unblocks the command.
 func newFIFO(t *testing.T) (path string, release func()) {
 	path = filepath.Join(t.TempDir(), "fifo")
 	testkit.NoError(t, syscall.Mkfifo(path, 0o600))
@@ -61,7 +61,7 @@ func TestCommandHoldsItsGroup(t *testing.T) {
 	awaitOut(t, func(out string) bool { return strings.Contains(out, "held_until=") }, "group", "list")
 }
 
-// Only the refund of the first packet's cost leaves room for the second.
+// The second packet fits into the budget only if the first packet's unused cost is refunded.
 func TestCommandReportsItsCost(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --budget 100/h").says(t, exitOK)

@@ -28,7 +28,7 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 		{500, 1, "--forward", ""},
 		{6000, 1, "--forward", ""},
 		{6000, 1, "--stream-output --forward", ""},
-		{4500, 1, viaFallback, ""}, // it fits only without the fallback's envelope
+		{4500, 1, viaFallback, ""}, // this answer fits into a result only without the fallback's JSON wrapper
 		{500, 1, "--max-result 65536 --forward", "probably truncated"},
 		{20, 60_000, "--forward", "shorter answer"},
 		{20, 60_000, viaFallback, "shorter answer"},
@@ -69,7 +69,7 @@ func TestUsageIsTheCost(t *testing.T) {
 		_, settled := sent.Read()
 		testkit.Equal(t, mode, settled[0].GetCost(), want)
 	}
-	// The budget has room for each packet only if the earlier ones were charged 7 and 500.
+	// The budget is chosen so that the later packets fit only if the earlier packets are charged 7 and 500.
 	mustRun(t, "", "group", "create", "g", "--budget", "1000/h")
 	for _, x := range []struct{ cost, flags, log string }{{"7", "", "--usage-cost"}, {"993", "--usage-cost", ""}, {"493", "", "cost of 493"}} {
 		mustRun(t, "x", "send", "--repo", "r", "--cost", x.cost)

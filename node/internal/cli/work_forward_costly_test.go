@@ -55,7 +55,7 @@ func TestForwardHoldsItsGroup(t *testing.T) {
 	}
 }
 
-// Unordered packets all have the sequence 1, from which an import and a mirror derive ids.
+// An import and a mirror derive packet ids from sequences. Unordered packets all have sequence 1, but must not become duplicates.
 func TestCopiesKeepCostAndUnordered(t *testing.T) {
 	startNode(t)
 	_, target, _ := startTarget(t, func(*config.Config) {})

@@ -19,7 +19,7 @@ func serveForward(t *testing.T, h http.HandlerFunc) (url string) {
 	return s.URL
 }
 
-// Each packet has one attempt, and two workers meet every kind of outage.
+// Two workers run through every kind of outage. The group allows one attempt, so a counted failure would create a dead letter.
 func TestProviderOutagesCostNoPacket(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --max-attempts 1 --backoff-base 1ms --backoff-max 1ms").says(t, exitOK)
@@ -46,7 +46,8 @@ func TestProviderOutagesCostNoPacket(t *testing.T) {
 	testkit.Until(t, time.Minute, 10*time.Millisecond, "all packets to succeed", func() bool { return done.Load() == 3 })
 }
 
-// The response does not say that the packet is too large, and the packet's priority makes it the first trial.
+// One packet always gets a 429 that looks like a normal rate limit. Because of its high priority, that packet is tried first after a
+// group hold.
 func TestAPacketThatAloneGets429Ends(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --max-attempts 2 --backoff-base 20ms --backoff-max 20ms").says(t, exitOK)

@@ -178,7 +178,7 @@ func TestWorkBreakerToFallback(t *testing.T) {
 // statusService answers each request with the status that is its body.
 func statusService(t *testing.T) (url string) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		code := http.StatusMethodNotAllowed // for a probe
+		code := http.StatusMethodNotAllowed // the status for a HEAD probe, which has no body
 		_, _ = fmt.Fscan(r.Body, &code)
 		w.WriteHeader(code)
 	}))
@@ -227,7 +227,7 @@ func TestKillEndsRequestsToServiceAndFallback(t *testing.T) {
 	}
 }
 
-// The packet has one attempt, and the outage lasts through several trials of the breaker.
+// The group allows only one attempt. The outage lasts long enough for the circuit breaker to retry several times.
 func TestOutageMakesNoDeadLetters(t *testing.T) {
 	startNode(t)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

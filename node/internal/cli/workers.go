@@ -28,7 +28,7 @@ func runWorkers(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	var missing []string
-	for _, name := range all.GetUnanswered() { // a node may miss several pages
+	for _, name := range all.GetUnanswered() { // remove duplicates, because several pages may list the same node
 		if !slices.Contains(missing, name) {
 			missing = append(missing, name)
 		}
@@ -45,7 +45,7 @@ func printWorkers(w io.Writer, r *waystationv1.ListWorkersResponse, now time.Tim
 		if !x.GetHealthy() {
 			state = "unhealthy"
 		}
-		state = cmp.Or(command.Printable(x.GetState()), state) // an older node names no state
+		state = cmp.Or(command.Printable(x.GetState()), state) // older nodes do not report State
 		heard := max(now.Sub(x.GetLastHeard().AsTime()), 0).Truncate(time.Second)
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%v ago\t%d\t%d\t%d\t%s\t%d\t%s\t%s\t%s\n", command.Printable(x.GetGroup()), command.Printable(x.GetName()), state,
 			command.Printable(x.GetNode()), x.GetSince().AsTime().Local().Format(time.DateTime), heard, x.GetHeld(), x.GetDone(), x.GetFailed(), command.PerSecond(x.GetRate()),

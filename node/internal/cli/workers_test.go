@@ -44,7 +44,7 @@ func TestWorkersShowHowLongAgoTheyWereHeard(t *testing.T) {
 	cli(t, "", "workers", "--addr", n.Addr).says(t, exitOK, " 100h")
 }
 
-// workers, group list and repo describe a worker that takes no packets in the same way.
+// The commands `workers`, `group list` and `repo` must all report the same state for a worker that accepts no packets.
 func TestListingsAgreeAboutAWorkerThatTakesNoPackets(t *testing.T) {
 	e := startNode(t)
 	c := dialed(t, e.Addresses.GRPC)

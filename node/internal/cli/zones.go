@@ -23,7 +23,7 @@ func zonesCommands() []command.Command {
 
 const zonesNeedUpdate = "this node's version cannot tell whether the cluster survives the loss of a zone: update it"
 
-// zoneSurvivalText answers "does the cluster survive the loss of a zone?", or returns "" if the question does not arise.
+// zoneSurvivalText describes whether the cluster would survive the loss of a zone. It returns "" if there is nothing to report about zones.
 func zoneSurvivalText(r *waystationv1.DescribeClusterResponse) string {
 	nodes := r.GetNodes()
 	if r.GetZoneSurvival() == nil && slices.ContainsFunc(nodes, func(n *waystationv1.Node) bool { return n.GetZone() != nodes[0].GetZone() }) {
@@ -89,7 +89,7 @@ func preferenceText(r *waystationv1.DescribeClusterResponse) string {
 	return command.Printable(strings.Join(names, ", then "))
 }
 
-// maxZoneNodes is the most nodes of a zone that are shown by name.
+// maxZoneNodes is the maximum number of node names that are shown for one zone.
 const maxZoneNodes = 4
 
 func zoneNodesText(r *waystationv1.DescribeClusterResponse, z *waystationv1.Zone) string {
@@ -173,7 +173,7 @@ func runZonesDrain(ctx context.Context, cmd *command.Invocation) error {
 	return d.finish(ctx, node, min(*wait, zoneSettleWait))
 }
 
-// zoneSettleWait is how long the voters get to follow their new leaders. Until then they count as behind.
+// zoneSettleWait is how long to wait for the voters to catch up with their new leaders after a zone's drain.
 const zoneSettleWait = 5 * time.Second
 
 // zoneDrainWatcher prints the progress of a zone's drain.
@@ -188,12 +188,12 @@ type zoneDrainProgress struct {
 	Zone       string `json:"zone"`
 	Leaders    int    `json:"leaders"`
 	Partitions int    `json:"partitions"`
-	// Warning says that the cluster cannot do without the zone now.
+	// Warning is set if the cluster would not currently survive the loss of the zone.
 	Warning string `json:"warning,omitempty"`
 	Done    bool   `json:"done"`
 }
 
-// report reports whether the drain is complete. Until then it prints each change.
+// report returns true if the drain is complete. Otherwise it prints the progress if the progress has changed.
 func (d *zoneDrainWatcher) report(r *waystationv1.DescribeClusterResponse) (done bool, err error) {
 	if r.GetZoneSurvival() == nil { // the command has failed over to an older node
 		return false, fmt.Errorf("zones drain: the drain continues, but the node at %s cannot show it: update that node", d.cmd.Node.Addr)
@@ -207,12 +207,12 @@ func (d *zoneDrainWatcher) report(r *waystationv1.DescribeClusterResponse) (done
 	return false, d.cmd.Printf(d.last, "zone %s: leads %d of %d partitions\n", command.Printable(d.zone), d.last.Leaders, d.last.Partitions)
 }
 
-// finish prints the last line, which says whether the cluster can do without the zone.
+// finish prints the last line, which says whether the cluster would survive the loss of the zone.
 func (d *zoneDrainWatcher) finish(ctx context.Context, node waystationv1.WaystationClient, wait time.Duration) error {
 	var z *waystationv1.Zone
 	if _, err := followCluster(ctx, d.cmd, node, wait, func(r *waystationv1.DescribeClusterResponse) (bool, error) {
 		z = findZone(r, d.zone)
-		return z.GetLossSurvived() && r.GetMoving() == "", nil // also wait until meta's leader has left the zone
+		return z.GetLossSurvived() && r.GetMoving() == "", nil // also wait until the meta group's leader has moved out of the zone
 	}); err != nil {
 		return err
 	}

@@ -33,8 +33,8 @@ func DialClient(ctx context.Context, s Streams, addr string, opts ...client.Opti
 	return dialNodes(ctx, s, found, opts)
 }
 
-// DialWithNamespace is DialClient for a command that needs the name of its key's namespace. It also reports a
-// bad key at once.
+// DialWithNamespace is like DialClient, but also asks the node for the key's namespace. An invalid key therefore fails
+// immediately.
 func DialWithNamespace(ctx context.Context, s Streams, addr string, opts ...client.Option) (*client.Client, error) {
 	found, err := FindNodesAndNamespace(ctx, s, addr)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package command has what all commands share: the Invocation with its flags and output, the errors that decide
-// the exit code, and the Conn, which finds a cluster and calls its public API.
+// Package command contains the code that all commands share. An Invocation holds a command's flags and output. A Conn
+// finds a cluster and calls its public API. The error types determine the exit code.
 package command
 
 import (
@@ -25,14 +25,14 @@ type Command struct {
 	Heading string // section of the usage text
 	Local   bool   // the command has no flags for connecting
 	Hook    bool   // the command inherits another program's environment, so it ignores WAYSTATION_NAMESPACE
-	Family  string // the command above a subcommand
+	Family  string // the name of the parent command, if this is a subcommand
 	Run     func(ctx context.Context, cmd *Invocation) error
 	Subs    []Command // subcommands; set instead of Run
 	Implied bool      // the first subcommand runs if the arguments name none
 }
 
-// Execute runs the command, or the subcommand that args name. common are the flags that preceded
-// the command.
+// Execute runs the command, or the subcommand that the arguments select. The common parameter holds the flags that came
+// before the command's name.
 func (c Command) Execute(ctx context.Context, s Streams, common, args []string) error {
 	if c.Subs == nil {
 		return c.Start(ctx, s, slices.Concat(common, args))
@@ -93,7 +93,7 @@ type Streams struct {
 	Getenv   func(string) (string, bool)
 	Environ  func() []string // all variables; if nil, they are not checked for typos
 
-	OfProcess bool // the command has its process to itself, and so handles SIGHUP
+	OfProcess bool // the command is not embedded in another program, so it may handle signals such as SIGHUP
 	nohup     bool // the process was started with SIGHUP ignored
 	Hangups   host.Hangups
 }
@@ -108,7 +108,7 @@ func (s Streams) Variable(name string) string {
 	return ""
 }
 
-// StopSignals returns the signals that end a command which belongs to its terminal.
+// StopSignals returns the signals that stop a command that should exit when its terminal closes.
 func (s Streams) StopSignals() []os.Signal {
 	if s.nohup {
 		return []os.Signal{os.Interrupt, syscall.SIGTERM}

@@ -25,20 +25,20 @@ import (
 // Conn is a command's connection to a cluster. It connects at the first call, with the credentials and the
 // namespace of that call's context. Each call has a time limit, and its error is readable and has the right exit code.
 //
-// It stays with the node that answers first, unless the command asks for one of the clients in failover.go.
+// A Conn keeps using the node that answered first. Use WithFailover or SharedClient to switch nodes after a failure.
 type Conn struct {
 	waystationv1.WaystationClient
 	find    func(context.Context) ([]string, error)
 	options []grpc.DialOption
-	watched bool // see WatchNodes
-	shared  bool // see SharedClient
+	watched bool // a monitor tracks the nodes' health, for failover
+	shared  bool // SharedClient was called, so calls may be concurrent
 
-	turn    *semaphore.Weighted         // held while concurrent calls use the fields below
+	turn    *semaphore.Weighted         // a lock that guards the fields below during concurrent calls
 	err     error                       // the error of chooseNode
-	nodes   *nearby.Monitor             // nil unless watched
+	nodes   *nearby.Monitor             // the health monitor; nil unless the watched field is true
 	Addr    string                      // the node that receives new calls
-	conns   map[string]*grpc.ClientConn // by address; calls may still wait at an earlier node
-	reached bool                        // a watched node has answered
+	conns   map[string]*grpc.ClientConn // open connections by address; old ones stay open because calls may still use them
+	reached bool                        // a node has answered at least once since monitoring began
 }
 
 // NewConn returns a connection to the nodes that find returns. The caller closes it.
@@ -48,7 +48,7 @@ func NewConn(find func(context.Context) ([]string, error), options ...grpc.DialO
 	return n
 }
 
-// Connect returns gRPC's connection for the next call. Once it has found a cluster, it looks for no other.
+// Connect returns the gRPC connection for the next call. After it has found a cluster, later calls use the same cluster.
 func (n *Conn) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 	if !n.turn.TryAcquire(1) && n.turn.Acquire(ctx, 1) != nil {
 		return nil, status.FromContextError(ctx.Err()).Err()
@@ -95,7 +95,7 @@ func (n *Conn) chooseNode(ctx context.Context) error {
 	return err
 }
 
-// connectFastest changes to the node that answers first, and closes the earlier connection. No call may be running.
+// connectFastest switches to the node that answers first, and closes the previous connection. It must not run concurrently with a call.
 func (n *Conn) connectFastest(ctx context.Context, found []string) (err error) {
 	conns := make([]*grpc.ClientConn, len(found))
 	for i, addr := range found {
@@ -150,11 +150,11 @@ func (n *Conn) Close() {
 
 func closeAll(conns iter.Seq[*grpc.ClientConn]) {
 	for conn := range conns {
-		_ = conn.Close() // no call is left
+		_ = conn.Close() // no call uses the connection any more
 	}
 }
 
-// timeLimit is the option of a call that may take longer than CallTimeout.
+// timeLimit is a call option that overrides CallTimeout.
 type timeLimit struct {
 	grpc.EmptyCallOption
 	limit time.Duration
@@ -163,7 +163,7 @@ type timeLimit struct {
 // Within returns the option that replaces a call's time limit.
 func Within(limit time.Duration) grpc.CallOption { return timeLimit{limit: limit} }
 
-// attempt makes one call, and returns gRPC's error. silent is true if CallTimeout has passed.
+// attempt makes one call, and returns the raw gRPC error. silent is true if the call exceeded the default CallTimeout.
 func attempt(ctx context.Context, conn *grpc.ClientConn, method string, req, resp any, opts []grpc.CallOption) (silent bool, err error) {
 	limit := CallTimeout
 	for _, o := range opts {

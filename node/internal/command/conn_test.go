@@ -55,7 +55,7 @@ func TestFailoverPassesOverAnotherStoppedNode(t *testing.T) {
 	defer cancel()
 	conn := connectTo(t, a.Addr)
 	f := invoked(conn, io.Discard).WithFailover(ctx, time.Minute)
-	for range 8 { // the first measurements of both nodes
+	for range 8 { // wait until the monitor has made its first measurements of both nodes
 		select {
 		case <-conn.nodes.Changed():
 		case <-time.After(300 * time.Millisecond):

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// Credentials are the key and the TLS settings with which a command connects to one cluster. They are read
-// when the command first looks for nodes, so that no command can forget them.
+// Credentials are the key and the TLS settings with which a command connects to one cluster. They are loaded
+// automatically during node discovery, so that individual commands need not load them.
 type Credentials struct {
 	credential.Config
 	args []string
@@ -53,7 +53,7 @@ func CredentialFlags(fs *pflag.FlagSet, prefix, whose string) {
 	fs.String(prefix+"tls-client-key", "", fmt.Sprintf("PEM `FILE` with the key of that certificate (default: %s)", c.variable(config.TLSClientKeyVariable)))
 }
 
-// isCredentialFlag reports whether one of CredentialFlags, given with its dashes, takes a value.
+// isCredentialFlag reports whether an argument, such as "--key-file", is a credential flag that takes a value.
 func isCredentialFlag(flag string) bool {
 	return slices.Contains([]string{"--key-file", "--tls-ca", "--tls-client-cert", "--tls-client-key"}, flag)
 }
@@ -65,7 +65,7 @@ func (c *Credentials) variable(name string) string {
 	return name
 }
 
-// Path returns the file that a flag, or else its variable, names. source is that flag or variable.
+// Path returns the file path from a flag or, without the flag, from an environment variable. It also returns the name of the flag or variable.
 func (c *Credentials) Path(s Streams, flag, variable string) (path, source string, err error) {
 	source = "--" + c.prefix + flag
 	path, given := LastFlagValue(c.args, source)
@@ -151,7 +151,7 @@ func (c *Credentials) loadTLS(s Streams, https bool) error {
 	return nil
 }
 
-// TLSSwitch returns the value of --tls, or else of its variable.
+// TLSSwitch returns the value of --tls or, without the flag, of the corresponding environment variable.
 func (c *Credentials) TLSSwitch(s Streams) (on, given bool, err error) {
 	source := c.variable(config.TLSVariable)
 	text := s.Variable(source)
@@ -179,7 +179,7 @@ func ownArgs(args []string) []string {
 	return args
 }
 
-// CheckNoKeyIn refuses a key among the arguments, which every user of the machine can list.
+// CheckNoKeyIn returns an error if an argument contains a key, because every user of the machine can see a process's arguments.
 func CheckNoKeyIn(args []string) error {
 	if slices.ContainsFunc(ownArgs(args), apikey.Contains) {
 		return Usagef("an argument contains a key, which other users of this machine can see: rotate that key, and give the new one in %s or in a file, with --key-file",
@@ -204,8 +204,8 @@ func (c *Credentials) clientOptions(s Streams) (opts []client.Option) {
 	return opts
 }
 
-// LearnNamespace asks the node for the namespace of the command's key. Only commands that need that name call
-// it, because the audit records a refusal of this call as `status`.
+// LearnNamespace asks the node for the namespace of the command's key. Call it only if the name is needed, because the
+// audit log records a refusal under `status` instead of under the user's actual command.
 func (n *Conn) LearnNamespace(ctx context.Context) error {
 	c := CredentialsOf(ctx)
 	if c.Key == nil || c.namespace != "" {
@@ -216,7 +216,7 @@ func (n *Conn) LearnNamespace(ctx context.Context) error {
 	return err
 }
 
-// FindNodesAndNamespace is FindNodes, followed by LearnNamespace on a connection of its own.
+// FindNodesAndNamespace calls FindNodes, and then calls LearnNamespace on a temporary connection.
 func FindNodesAndNamespace(ctx context.Context, s Streams, addr string) ([]string, error) {
 	found, err := FindNodes(ctx, s, addr)
 	if err != nil {

@@ -44,7 +44,7 @@ func (cmd *Invocation) WithFailover(ctx context.Context, maxUnavailable time.Dur
 	n := cmd.Node
 	n.Close() // reconnect, because an existing connection has no monitor
 	n.watched = true
-	_, _ = n.Connect(ctx) // the command's own call reports a problem
+	_, _ = n.Connect(ctx) // ignore the error, because the command's first call reports it
 	var failingSince time.Time
 	return waystationv1.NewWaystationClient(invoker(func(ctx context.Context, method string, req, resp any, opts []grpc.CallOption) error {
 		if _, err := n.Connect(ctx); err != nil {
@@ -91,7 +91,7 @@ func (cmd *Invocation) Reconnect(ctx context.Context, why error) {
 	}
 }
 
-// moveOn changes to the node that the monitor picks, if that node accepts a connection. It reports whether it did.
+// moveOn switches to the node that the monitor picks, if that node accepts a connection. It reports whether the switch succeeded.
 func (n *Conn) moveOn(ctx context.Context) bool {
 	next := n.nodes.Pick(n.Addr)
 	found := reachableAddrs(ctx, []string{next}, dialNode)
@@ -102,8 +102,8 @@ func (n *Conn) moveOn(ctx context.Context) bool {
 	return n.connectFastest(ctx, found) == nil
 }
 
-// SharedClient returns a client for concurrent, unary calls. It repeats no call, and returns gRPC's errors. It looks
-// for a cluster until it finds one, and changes to another node after a call that its node could not serve.
+// SharedClient returns a client for concurrent unary calls. The client does not retry calls, and returns raw gRPC errors.
+// Each call repeats node discovery until a cluster is found. If a node cannot serve a call, later calls use another node.
 func (n *Conn) SharedClient() waystationv1.WaystationClient {
 	n.watched, n.shared = true, true
 	return waystationv1.NewWaystationClient(invoker(func(ctx context.Context, method string, req, resp any, opts []grpc.CallOption) error {
@@ -135,7 +135,7 @@ func (n *Conn) learnAddrs(ctx context.Context, conn *grpc.ClientConn) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cluster, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-	n.reached = n.reached || err == nil // the next call reports a problem
+	n.reached = n.reached || err == nil // err is not returned, because the next call reports the same problem
 	for _, node := range cluster.GetNodes() {
 		if addr := node.GetAddresses().GetGrpc(); addr != "" {
 			n.nodes.Add(addr)
@@ -143,7 +143,7 @@ func (n *Conn) learnAddrs(ctx context.Context, conn *grpc.ClientConn) {
 	}
 }
 
-// abandon closes conn, unless ctx has ended or another call has done so. The calls that still use it end with codes.Canceled.
+// abandon closes the connection, unless ctx has ended or the connection is already closed. Calls that still use it fail with codes.Canceled.
 func (n *Conn) abandon(ctx context.Context, conn *grpc.ClientConn) {
 	if n.turn.Acquire(ctx, 1) != nil {
 		return

@@ -43,5 +43,5 @@ func GroupCommandLine(ctx context.Context, verb, group, flags string) string {
 	return "group " + verb + " " + ShellWord(group) + flags
 }
 
-// LevelCostly is the feature level that has holds, live output, next packets and the cancel in one group.
+// LevelCostly is the feature level that adds group holds, live output, next packets and `cancel --group`.
 const LevelCostly = 11

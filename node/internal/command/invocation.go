@@ -13,11 +13,11 @@ import (
 // answer.
 type Invocation struct {
 	Streams
-	*pflag.FlagSet // has the command's full name
+	*pflag.FlagSet // the FlagSet's name is the command's full name
 
 	RawArgs        []string
 	Format, Addr   string // the values of --output and --addr
-	Node           *Conn  // connects at its first call
+	Node           *Conn  // the connection to the cluster, which is opened at the first call
 	outageReported bool   // the current outage was printed
 }
 
@@ -35,7 +35,7 @@ func NewInvocation(c *Command, s Streams, args []string) *Invocation {
 	return cmd
 }
 
-// ParseFlags parses the arguments. usage follows the command's name in its help. It returns a *HelpRequest for --help.
+// ParseFlags parses the arguments. For --help it returns a *HelpRequest, which shows the usage string after the command's name.
 func (cmd *Invocation) ParseFlags(usage string) error {
 	return parseFlags(cmd.FlagSet, cmd.RawArgs, strings.TrimSpace(cmd.Name()+" "+usage))
 }

@@ -63,7 +63,7 @@ func hung(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// invoked returns an invocation that calls n.
+// invoked returns an Invocation that uses the given connection.
 func invoked(n *Conn, notes io.Writer) *Invocation {
 	cmd := NewInvocation(&Command{Name: "test"}, Streams{Err: notes}, nil)
 	cmd.Node = n

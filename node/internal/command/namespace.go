@@ -56,8 +56,8 @@ func (n *Conn) InNamespace(ctx context.Context) string {
 	return namespace.In(NamespaceOf(ctx))
 }
 
-// HintsInNamespace adds NamespaceArg to the commands that text suggests between backquotes, unless
-// they concern the whole cluster or already name a namespace.
+// HintsInNamespace adds the --namespace flag to each backquoted command in the text. It skips commands that apply to
+// the whole cluster or already name a namespace.
 func HintsInNamespace(ctx context.Context, text string) string {
 	return shell.HintsInNamespace(text, NamespaceArg(ctx))
 }
@@ -99,7 +99,7 @@ func EnterNamespace(ctx context.Context, s Streams, args []string) (context.Cont
 	return WithNamespace(ctx, name), nil
 }
 
-// LastFlagValue returns the last value that args give to a flag before "--".
+// LastFlagValue returns the value of a flag's last occurrence in the arguments. Arguments after "--" are ignored.
 func LastFlagValue(args []string, flag string) (value string, given bool) {
 	for i := 0; i < len(args) && args[i] != "--"; i++ {
 		if v, ok := strings.CutPrefix(args[i], flag+"="); ok {

@@ -18,7 +18,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// PrintJSON writes v as one line. A message of the API has the same form as over HTTP.
+// PrintJSON writes v as one line of JSON. API messages are encoded in the same way as in the HTTP API.
 func PrintJSON(w io.Writer, v any) error {
 	if m, ok := v.(proto.Message); ok {
 		v = apijson.Marshal(m)
@@ -41,7 +41,7 @@ func PrintJSONLines[T any](w io.Writer, items []T) error {
 	return nil
 }
 
-// PrintTable aligns the tab-separated columns that fill writes.
+// PrintTable prints the callback's tab-separated output in aligned columns.
 func PrintTable(w io.Writer, fill func(w io.Writer)) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fill(t)

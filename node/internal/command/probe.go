@@ -22,9 +22,9 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// probeNamedNodes returns the gRPC addresses that answer among the comma-separated addr. It probes
-// them in parallel, and does not wait for a far, dead or hung node once another has answered. Such
-// addresses come last, because a long-running command may need them.
+// probeNamedNodes probes a comma-separated list of addresses in parallel, and returns the nodes' gRPC addresses. Once
+// one node has answered, it does not wait for slow or dead nodes. Their addresses are still appended to the result,
+// because a long-running command may need them later.
 func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 	parts, err := SplitAddrs(addr)
 	if err != nil {
@@ -171,7 +171,7 @@ func reachableAddrs(ctx context.Context, addrs []string, dial dialFunc) []string
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// accepts returns a probe that finds the addresses that accept a connection.
+// accepts returns a function for probeAll that checks whether an address accepts a connection.
 func accepts(addrs []string, dial dialFunc) func(context.Context, int) []string {
 	return func(ctx context.Context, i int) []string {
 		conn, err := dial(ctx, "tcp", addrs[i])

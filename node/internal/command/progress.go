@@ -22,7 +22,7 @@ func NewProgress(stderr io.Writer, name string) *Progress {
 	return &Progress{stderr, name, time.Now()}
 }
 
-// Printf prints a line, unless the last one is too recent.
+// Printf prints a progress line, at most once per ProgressInterval.
 func (p *Progress) Printf(format string, args ...any) {
 	if now := time.Now(); now.Sub(p.Last) >= ProgressInterval {
 		p.Last = now

@@ -20,11 +20,11 @@ func InheritedTraceparent(s Streams) string {
 	return WellFormedTraceparent().FindString(s.Variable(TraceparentVariable))
 }
 
-// StartTracing returns the client's option for the collector that the OTEL_ variables name, if any. Call flush after
-// closing the client.
+// StartTracing returns a client option that exports spans to the collector configured in the OTEL_ variables, if any.
+// Call flush after closing the client.
 func StartTracing(cmd *Invocation) (option client.Option, flush func()) {
 	logger := slog.New(slog.NewTextHandler(cmd.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	exporter, _ := otlp.Open(otlp.Config{Service: "waystation-" + cmd.Name(), NoRetries: true, Logger: logger}) // only a Registerer can fail
+	exporter, _ := otlp.Open(otlp.Config{Service: "waystation-" + cmd.Name(), NoRetries: true, Logger: logger}) // cannot fail without a Registerer
 	if exporter == nil {
 		return client.WithTracer(nil), func() {}
 	}

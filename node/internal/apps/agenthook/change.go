@@ -17,7 +17,7 @@ type hunk struct {
 // it also replaces leading tabs with spaces. It reports a file that was empty as created.
 type change struct {
 	original lazyString
-	written  lazyString // nil unless the whole file was written
+	written  lazyString // the new content if the whole file was written, otherwise nil
 	hunks    []hunk
 	created  bool
 }
@@ -28,7 +28,7 @@ func (c *change) diff(path string, shape fileShape, onDisk []byte) string {
 		onDisk = []byte(c.written.String())
 	}
 	if len(c.hunks) == 0 && !c.created && strings.ReplaceAll(string(onDisk), "\r\n", "\n") != c.original.String() {
-		return "" // more than the line ends has changed, but the agent does not say what
+		return "" // the text has changed, but the agent has reported no hunks
 	}
 	from, to, hunks := quoteName("a/"+path), quoteName("b/"+path), c.exactHunks(shape, onDisk)
 	header := fmt.Sprintf("diff --git %s %s\n", from, to)
@@ -70,7 +70,7 @@ func (c *change) exactHunks(shape fileShape, after []byte) string {
 	return r.done.String()
 }
 
-// restorer writes hunks with the exact lines of the two versions of a file.
+// restorer writes the agent's hunks with their exact tabs and line endings, which it reads from the old and the new file.
 type restorer struct {
 	hunkWriter
 	shape         fileShape
@@ -142,7 +142,7 @@ func restore(shown, exact string) string {
 	return shown
 }
 
-// withReturns sets the number of CRs before a line's LF, if it has one.
+// withReturns returns the line with the given number of CRs before its LF. A line without an LF is returned unchanged.
 func withReturns(line string, count int) string {
 	if text, ended := strings.CutSuffix(line, "\n"); ended {
 		return strings.TrimRight(text, "\r") + strings.Repeat("\r", count) + "\n"
@@ -152,7 +152,7 @@ func withReturns(line string, count int) string {
 
 func returnsOf(line string) int { return len(line) - len(withReturns(line, 0)) }
 
-// quoteName quotes a file's name as C does, if it has a character that could end it in a diff's header.
+// quoteName applies C-style quoting to a file name if the name has a character that is special in a diff's header.
 func quoteName(name string) string {
 	if !strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '"' || r == '\\' }) {
 		return name

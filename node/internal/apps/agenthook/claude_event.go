@@ -71,7 +71,7 @@ func ReadClaudeCode(in io.Reader) (*Event, error) {
 	switch _, otherType := errors.AsType[*json.UnmarshalTypeError](err); {
 	case errors.Is(err, io.EOF):
 		return nil, errors.New("the input is empty: want the JSON of a hook event")
-	case err != nil && !otherType: // other tools use the same field names for other types
+	case err != nil && !otherType: // ignore type errors, because other tools use the same field names with other types
 		return nil, fmt.Errorf("the input is not the JSON of a hook event: %w", err)
 	case c.Name == "":
 		return nil, errors.New("the input has no hook_event_name: want a hook event of Claude Code")
@@ -83,12 +83,12 @@ func ReadClaudeCode(in io.Reader) (*Event, error) {
 func withoutBOM(in io.Reader) io.Reader {
 	r := bufio.NewReader(in)
 	if first, _, err := r.ReadRune(); err == nil && first != '\ufeff' {
-		_ = r.UnreadRune() // it follows ReadRune
+		_ = r.UnreadRune() // cannot fail directly after ReadRune
 	}
 	return r
 }
 
-// leadingMembers returns the complete members of a JSON object that is cut off, and those of its tool_input.
+// leadingMembers parses a truncated JSON object, and returns the members that are complete. It recurses into the member "tool_input".
 func leadingMembers(d *json.Decoder) map[string]any {
 	members := map[string]any{}
 	if open, _ := d.Token(); open != json.Delim('{') {
@@ -117,7 +117,7 @@ func (c *claudeEvent) event(cut bool) (*Event, error) {
 	switch {
 	case c.Name == "Stop":
 		e.kind, e.text = kindTurn, c.Message
-	case c.Name == "SubagentStop" && c.AgentType != "": // internal agents, such as that for suggestions, have no type
+	case c.Name == "SubagentStop" && c.AgentType != "": // skip Claude Code's internal agents, which have no type
 		e.kind, e.text = kindSubagentTurn, c.Message
 	case c.Name != "PostToolUse" && c.Name != "PreToolUse" || !slices.Contains(claudeEditTools, c.Tool):
 		return nil, fmt.Errorf("%w: %.64q is no edit and no finished turn", ErrIgnored, cmp.Or(c.Tool, c.Name))
@@ -142,7 +142,7 @@ func (c *claudeEvent) event(cut bool) (*Event, error) {
 func (c *claudeEvent) describeEdit(e *Event) {
 	e.kind, e.file, e.metadata["tool"] = kindEdit, c.Input.File, c.Tool
 	e.editKey, e.upcoming = digest(c.Session, c.Prompt, c.AgentID, c.ToolUse, c.Input.File), c.Name == "PreToolUse"
-	written, original := c.Response.Content, c.Response.Original // the user may have changed what the agent proposed
+	written, original := c.Response.Content, c.Response.Original // prefer the response, because the user may have changed the proposed edit
 	if written == nil {
 		written = c.Input.Content
 	}

@@ -14,10 +14,10 @@ const ClaudeHomeVariable = "CLAUDE_CONFIG_DIR"
 
 const (
 	claudeLocalSettings = ".claude/settings.local.json"
-	// marker is a shell comment at the end of each installed command, followed by the format's number. Every
-	// version recognises its hooks by it.
+	// marker is a shell comment at the end of each installed command. A format number follows the marker. All versions of
+	// Waystation use the marker to recognise their own hooks.
 	marker = " # waystation agent hook, format "
-	// hookTimeoutSeconds makes Claude Code end a hook that hangs, as on a dead network disk.
+	// hookTimeoutSeconds is the time after which Claude Code kills a hook that hangs, for example on an unreachable network disk.
 	hookTimeoutSeconds = 15
 )
 
@@ -55,7 +55,7 @@ type Settings struct {
 	original jsonText
 }
 
-// ReadSettings reads and checks a settings file. A missing or empty one has no settings.
+// ReadSettings reads and validates a settings file. A missing or empty file yields empty settings.
 func ReadSettings(path string) (*Settings, error) {
 	content, err := readFile(path, maxSettingsBytes)
 	if err != nil {
@@ -96,16 +96,16 @@ func (s *Settings) check() error {
 	return nil
 }
 
-// claudeEvents are the events that get the hook.
+// claudeEvents lists the events for which Install registers the hook.
 var claudeEvents = []struct{ name, matcher string }{
 	{"PostToolUse", strings.Join(claudeEditTools, "|")},
 	{"Stop", ""},
 	{"SubagentStop", ""},
-	{"PreToolUse", "Edit|Write|MultiEdit"}, // see fileShape
+	{"PreToolUse", "Edit|Write|MultiEdit"}, // lets the hook record the file's line endings before the edit
 }
 
-// Install makes each edit and finished turn run command, which is a line for a POSIX shell. In a hook that is
-// installed already, it changes only the command.
+// Install registers a POSIX shell command as the hook for edits and finished turns. If the hook is already installed,
+// only its command is updated.
 func (s *Settings) Install(command string) {
 	command += marker + "1"
 	for _, event := range claudeEvents {

@@ -10,12 +10,12 @@ import (
 // maxCredentialBytes is how much text after a prefix is examined.
 const maxCredentialBytes = 400
 
-// credentialFormat describes a credential in text that is in lower case. Searching for the prefixes is much faster
-// than a regular expression over the whole text, and most runs of the hook then compile none.
+// credentialFormat describes how to find one kind of credential in lower-case text. The regular expression is compiled
+// and run only if a prefix is found, because searching for the prefixes is much faster.
 type credentialFormat struct {
 	name     string
-	prefixes string                // separated by spaces
-	rest     func() *regexp.Regexp // what follows a prefix
+	prefixes string                // space-separated strings with which the credential can begin
+	rest     func() *regexp.Regexp // matches the text after a prefix
 	// isSecret, if set, checks the pattern's capture groups. With isSecret, the prefix also matches at the end of a longer word.
 	isSecret func(groups []string) bool
 }
@@ -40,7 +40,7 @@ var credentialFormats = []credentialFormat{
 	{
 		"named-secret", "password secret token bearer apikey api_key api-key access_key secret_key secret_key_base accountkey",
 		lazy.Regexp(`^["']?[ \t:=>]{1,40}["']?([\w/+-]{20,})(?:[^\w/+.(-]|\.\s|$)`), func(g []string) bool {
-			// Unlike a random value, an identifier rarely has digits in several places.
+			// Require three separate runs of digits, because they are common in random secrets but rare in identifiers.
 			return len(strings.FieldsFunc(g[1], func(r rune) bool { return r < '0' || r > '9' })) >= 3
 		},
 	},

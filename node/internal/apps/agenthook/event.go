@@ -50,11 +50,11 @@ type Event struct {
 	metadata map[string]string // empty values are left out
 	cwd      string            // the agent's current folder
 	file     string            // the edited file, if it is known
-	text     string            // the content, unless change is set
+	text     string            // the packet's content; unused if the change field is set
 	change   *change
 	omitted  string
-	id       string // the same in each hook that gets this event; may be empty
-	editKey  string // the same before and after an edit
+	id       string // identifies the event across all installed hooks; may be empty
+	editKey  string // links the event before an edit to the event after it
 	upcoming bool   // the edit has not been made yet
 }
 
@@ -70,8 +70,8 @@ type Options struct {
 	Allowed []string
 	// AllowIgnored sends the content of files that Git ignores.
 	AllowIgnored bool
-	// Shared are the projects of all installations that send this event to Repo, the outermost first. They take the
-	// place of Projects in the packet's names, so that each installation makes the same packet.
+	// Shared lists the project folders of all installations that send this event to Repo, outermost first. Names in the
+	// packet are derived from Shared instead of Projects, so that all installations build the same packet.
 	Shared []string
 	Notes  Notes
 	// Warn, if set, receives the cause when a failure makes the hook withhold a packet's content.
@@ -84,8 +84,8 @@ func (o Options) warn(err error) {
 	}
 }
 
-// Packet returns the event's packet. It reads the edited file, and runs Git. For a file outside the projects, and
-// for an edit that is only announced, the error wraps ErrIgnored.
+// Packet builds the event's packet. It reads the edited file, and runs Git. The error wraps ErrIgnored if the file is
+// outside the projects, or if the edit has not been made yet.
 func (e *Event) Packet(o Options) (client.Packet, error) {
 	if max(len(e.file), len(e.cwd)) > maxPathBytes {
 		return client.Packet{}, fmt.Errorf("the event has a path of more than %d bytes", maxPathBytes)
@@ -112,8 +112,8 @@ func (e *Event) Packet(o Options) (client.Packet, error) {
 	return client.Packet{RepoID: o.Repo, PacketID: e.packetID(o.Notes), Kind: e.kind, Metadata: metadata, Content: []byte(content), CreatedAt: time.Now()}, nil
 }
 
-// packetID returns the same id in every installation, so that the relay stores an event once. All installations send the event, because a
-// single chosen one might not be loaded by the agent, and a conversation that is spread over several outboxes would lose its order.
+// packetID returns the same id in every installation, so that the relay stores an event once. Every installation sends every event,
+// because the agent may not load all installations, and because events that are split between outboxes would lose their order.
 func (e *Event) packetID(notes Notes) string {
 	if e.kind == kindTurn {
 		notes.removeOld()
@@ -121,7 +121,7 @@ func (e *Event) packetID(notes Notes) string {
 	if e.id == "" {
 		return ""
 	}
-	return notes.numbered(e.id) // ids can repeat: a turn ends twice if another hook prolongs it, and a provider may reuse a tool call's id
+	return notes.numbered(e.id) // append a counter, because the agent can repeat an id, for example when another hook makes a turn end twice
 }
 
 // content returns the packet's content, or the reason for omitting it. If the reason is a credential, its format is returned too.

@@ -34,7 +34,7 @@ func packetOf(project, event string, private ...string) (client.Packet, error) {
 	return e.Packet(agenthook.Options{Repo: "acme/api", Projects: []string{"", project}, Private: private})
 }
 
-// The hunks are those that Claude Code 2.1 reports for these edits.
+// The test data has the hunks that Claude Code 2.1 reports for these edits.
 func TestGitAppliesTheDiffOfAnEdit(t *testing.T) {
 	for name, c := range map[string]struct{ before, after, hunks string }{
 		"tabs.go": {

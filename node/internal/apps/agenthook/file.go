@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/atomicfile"
 )
 
-// maxSettingsBytes is far above the size of real settings.
+// maxSettingsBytes limits the size of a settings file. Real files are much smaller.
 const maxSettingsBytes = 16 << 20
 
 // readFile returns the content of a regular file of at most limit bytes, or nil if there is no such file.
@@ -32,7 +32,7 @@ func readFile(name string, limit int64) ([]byte, error) {
 func replaceFile(name, content string, mode fs.FileMode) error {
 	name = linkTarget(name)
 	if info, err := os.Stat(name); err == nil {
-		if mode = info.Mode().Perm(); mode&0o200 == 0 { // a rename ignores the file's mode
+		if mode = info.Mode().Perm(); mode&0o200 == 0 { // check explicitly, because a rename would replace a read-only file
 			return fmt.Errorf("%s is read-only: allow writing with chmod u+w", name)
 		}
 	}
@@ -44,7 +44,7 @@ func replaceFile(name, content string, mode fs.FileMode) error {
 
 // linkTarget follows links to a file that need not exist.
 func linkTarget(name string) string {
-	for range 40 { // Linux's limit
+	for range 40 { // Linux also follows at most 40 links
 		target, err := os.Readlink(name)
 		if err != nil {
 			break

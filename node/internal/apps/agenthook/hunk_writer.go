@@ -7,15 +7,15 @@ import (
 
 const contextLines = 3
 
-// hunkWriter groups consecutive lines of two versions of a file into hunks. Lines are passed with their ends.
+// hunkWriter groups consecutive lines of two versions of a file into hunks. Each line must include its line ending.
 type hunkWriter struct {
 	oldNext, newNext   int      // the numbers of the next lines
-	oldStart, newStart int      // of the open hunk
-	unchanged          []string // the latest lines, which are in no hunk yet
+	oldStart, newStart int      // the first line numbers of the open hunk
+	unchanged          []string // recent unchanged lines that are not yet part of a hunk
 	open, done         strings.Builder
 }
 
-// replace adds a line of each version. Either may be "".
+// replace records an old line and its new version. The old line is "" for an insertion, and the new line is "" for a deletion.
 func (w *hunkWriter) replace(from, to string) {
 	if from == to {
 		w.unchanged, w.oldNext, w.newNext = append(w.unchanged, from), w.oldNext+1, w.newNext+1
@@ -38,7 +38,7 @@ func (w *hunkWriter) replace(from, to string) {
 	}
 }
 
-// skipTo continues at other line numbers.
+// skipTo moves to the given line numbers in the old and the new file.
 func (w *hunkWriter) skipTo(oldNext, newNext int) {
 	if oldNext != w.oldNext {
 		w.closeHunk()
@@ -46,7 +46,7 @@ func (w *hunkWriter) skipTo(oldNext, newNext int) {
 	}
 }
 
-// closeHunk ends the open hunk, if there is one, and keeps the context for the next.
+// closeHunk ends the open hunk, if there is one. It keeps the last unchanged lines as context for the next hunk.
 func (w *hunkWriter) closeHunk() {
 	if w.open.Len() > 0 {
 		w.writeUnchanged(min(len(w.unchanged), contextLines))
@@ -70,7 +70,7 @@ func (w *hunkWriter) write(mark, line string) {
 	}
 }
 
-// lineRange formats one side of a hunk's header. An empty range names the line before it.
+// lineRange formats the old or new range in a hunk's header. An empty range uses the number of the preceding line.
 func lineRange(start, end int) string {
 	if start == end {
 		return fmt.Sprintf("%d,0", start-1)

@@ -16,7 +16,7 @@ type jsonText string
 // jsonValue is the place of a value in a jsonText.
 type jsonValue struct {
 	name       string // the value's key, if it is a member of an object
-	first      int    // the offset of the key, or start if there is no key
+	first      int    // the offset of the key; equals the start field if there is no key
 	start, end int
 	children   []*jsonValue
 }
@@ -41,7 +41,7 @@ func (t jsonText) parse(d *json.Decoder, named bool) *jsonValue {
 	next := func() int { return len(t) - len(strings.TrimLeft(string(t[d.InputOffset():]), " \t\r\n,:")) }
 	v := &jsonValue{first: next()}
 	if named {
-		name, _ := d.Token() // the document is valid, here and below
+		name, _ := d.Token() // Token cannot fail, because the document is valid JSON
 		v.name, _ = name.(string)
 	}
 	v.start = next()
@@ -77,7 +77,7 @@ func (v *jsonValue) elements() []*jsonValue {
 // stringAt decodes v. It returns "" if v is nil or not a string.
 func (t jsonText) stringAt(v *jsonValue) (s string) {
 	if v != nil {
-		_ = json.Unmarshal([]byte(t[v.start:v.end]), &s) // another type leaves s empty
+		_ = json.Unmarshal([]byte(t[v.start:v.end]), &s) // s stays empty if the value is not a string
 	}
 	return s
 }
@@ -86,7 +86,7 @@ func (t jsonText) replace(v *jsonValue, value string) jsonText {
 	return t[:v.start] + encodeJSON(value, "", "") + t[v.end:]
 }
 
-// add appends value to an array, or to an object if name is set, in the document's indentation and line ends.
+// add appends a value to an array or, if a name is given, to an object. It uses the document's indentation and line endings.
 func (t jsonText) add(parent *jsonValue, name string, value any) jsonText {
 	newline, unit := jsonText("\n"), jsonText("  ")
 	if strings.Contains(string(t), "\r\n") {
@@ -114,7 +114,7 @@ func (t jsonText) add(parent *jsonValue, name string, value any) jsonText {
 	return t[:last.end] + "," + newline + indent + member(indent, unit) + t[last.end:]
 }
 
-// remove deletes child from parent, with the comma and the white space that add would write.
+// remove deletes an element or member, together with its separating comma and white space.
 func (t jsonText) remove(parent, child *jsonValue) jsonText {
 	switch i := slices.Index(parent.children, child); {
 	case len(parent.children) == 1:
@@ -136,8 +136,8 @@ func (t jsonText) indentAt(offset int) jsonText {
 func encodeJSON(value any, indent, unit jsonText) jsonText {
 	var out strings.Builder
 	e := json.NewEncoder(&out)
-	e.SetEscapeHTML(false) // a command has > and &
+	e.SetEscapeHTML(false) // keep > and & readable in shell commands
 	e.SetIndent(string(indent), string(unit))
-	_ = e.Encode(value) // only strings and this package's structs are encoded
+	_ = e.Encode(value) // cannot fail for strings and this package's structs
 	return jsonText(strings.TrimSuffix(out.String(), "\n"))
 }

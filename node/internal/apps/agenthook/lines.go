@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 )
 
-// lazyString is a JSON string that is not decoded yet, without its quotes. An event has the whole file up to three
-// times, and a diff needs only a few of its lines. It is nil if the value was missing, or of another type.
+// lazyString is an undecoded JSON string without its quotes. It is nil if the value was missing or not a string.
+// Decoding is delayed because an event contains the whole file up to three times, while a diff needs only a few lines.
 type lazyString []byte
 
 func (s *lazyString) UnmarshalJSON(value []byte) error {
@@ -25,8 +25,8 @@ func (s lazyString) String() (text string) {
 // lineScanner finds lines by their numbers, without splitting the whole text.
 type lineScanner struct {
 	rest   []byte
-	last   []byte           // the line before rest
-	passed int              // the number of lines before rest
+	last   []byte           // the most recently scanned line
+	passed int              // the number of lines scanned so far
 	length func([]byte) int // lineLength or jsonLineLength
 }
 
@@ -46,7 +46,7 @@ func (s *lineScanner) line(number int) []byte {
 // lineLength returns the length of the first line of text, with its line end.
 func lineLength(text []byte) int { return cmp.Or(bytes.IndexByte(text, '\n')+1, len(text)) }
 
-// jsonLineLength is lineLength for a lazyString.
+// jsonLineLength is like lineLength, but for JSON-escaped text.
 func jsonLineLength(text []byte) int {
 	for i := 0; i < len(text)-1; i++ {
 		if text[i] != '\\' {

@@ -13,17 +13,17 @@ import (
 	"time"
 )
 
-// noteLifetime is longer than a turn. Notes are not needed after their turn has ended.
+// noteLifetime is the age at which a note is deleted. It must exceed the duration of an agent's turn.
 const noteLifetime = 48 * time.Hour
 
-// Notes is the folder in which one run of the hook leaves facts for a later one. They include no file's content.
-// An empty Notes keeps nothing.
+// Notes is the path of a folder in which one run of the hook stores data for later runs. File contents are never stored
+// there. If the path is empty, nothing is stored.
 type Notes string
 
-// fileShape holds the facts about the original file that an edit's event omits. The zero value means unknown.
+// fileShape records whether a file existed before an edit, and its line endings. The agent's event lacks both. The zero value means unknown.
 type fileShape struct {
 	Known, Missing bool
-	Returns        []byte // for each line, the number of CRs before its LF; without the zeros at the end
+	Returns        []byte // the number of CRs before each line's LF; trailing zeros are omitted
 }
 
 func (n Notes) saveShape(key, file string) error {
@@ -33,17 +33,17 @@ func (n Notes) saveShape(key, file string) error {
 		shape.Returns = append(shape.Returns, byte(returnsOf(string(line))))
 	}
 	shape.Returns = bytes.TrimRight(shape.Returns, "\x00")
-	note, _ := json.Marshal(shape) // its types always encode
+	note, _ := json.Marshal(shape) // encoding a fileShape cannot fail
 	_, err = n.write(key, os.O_TRUNC, note)
 	return err
 }
 
-// takeShape returns and removes a note of saveShape.
+// takeShape returns the shape that saveShape stored under the key, and deletes the note.
 func (n Notes) takeShape(key string) (shape fileShape) {
 	name := filepath.Join(string(n), key)
 	if note, err := os.ReadFile(name); err == nil {
 		_ = json.Unmarshal(note, &shape) // a damaged note leaves the shape unknown
-		_ = os.Remove(name)              // removeOld is the fallback
+		_ = os.Remove(name)              // if this fails, removeOld deletes the note later
 	}
 	return shape
 }
@@ -57,12 +57,12 @@ func (n Notes) numbered(id string) string {
 	return fmt.Sprint(id, "-", uses)
 }
 
-// write returns the note's new size.
+// write writes to a note's file, and returns the file's new size.
 func (n Notes) write(key string, flag int, note []byte) (int64, error) {
 	if n == "" {
 		return 0, nil
 	}
-	_ = os.Mkdir(string(n), 0o700) // OpenFile reports a missing folder
+	_ = os.Mkdir(string(n), 0o700) // if the folder cannot be created, OpenFile fails below
 	f, err := os.OpenFile(filepath.Join(string(n), key), os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	if err != nil {
 		return 0, err
@@ -73,7 +73,7 @@ func (n Notes) write(key string, flag int, note []byte) (int64, error) {
 }
 
 func (n Notes) removeOld() {
-	files, _ := os.ReadDir(string(n)) // the next turn tries again
+	files, _ := os.ReadDir(string(n)) // after an error, the cleanup is retried at the agent's next turn
 	for _, f := range files {
 		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > noteLifetime {
 			_ = os.Remove(filepath.Join(string(n), f.Name()))
@@ -84,6 +84,6 @@ func (n Notes) removeOld() {
 // digest returns a hash of the values.
 func digest(values ...any) string {
 	h := sha256.New()
-	_ = json.NewEncoder(h).Encode(values) // they were decoded from JSON
+	_ = json.NewEncoder(h).Encode(values) // cannot fail, because the values were decoded from JSON
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// gitTimeout leaves time to store the packet before the agent ends the hook.
+// gitTimeout limits a run of git. It is shorter than the agent's timeout for hooks, so that the packet can still be stored.
 const gitTimeout = 8 * time.Second
 
 // privateNames are the files and folders that usually hold secrets.
@@ -26,13 +26,13 @@ var privateNames = []string{
 	"credentials", "*credentials.json", "credentials.*ml", ".secrets", "secret.*ml", "*secrets.*ml", "secrets.json", "secrets.properties",
 }
 
-// privateFolders are private also if the project is inside them.
+// privateFolders are folders whose files are private, even if the whole project is inside such a folder.
 var privateFolders = []string{".ssh", ".aws", ".gnupg", ".kube"}
 
 // CheckPattern returns an error if pattern cannot be used in Options.Private or Options.Allowed.
 func CheckPattern(pattern string) error {
 	_, err := path.Match(pattern, "")
-	// These are valid for path.Match, but would match no file, so the user's secrets would be sent.
+	// Reject patterns that can never match a file in the project, because the files that the user meant to omit would be sent.
 	outside := !filepath.IsLocal(pattern) || path.Clean(pattern) == "." || strings.HasPrefix(pattern, "~/")
 	otherSyntax := strings.Contains(pattern, "**") || strings.Contains(pattern, ",")
 	if err != nil || outside || otherSyntax {
@@ -72,7 +72,7 @@ func (o Options) withholds(at location) string {
 	return ""
 }
 
-// pathsOf returns the file's paths from the project, and from the top of each Git repository that contains it.
+// pathsOf returns the file's path relative to the project, and relative to each Git repository that contains the file.
 func (at location) pathsOf(file string) (paths []string) {
 	for dir := file; dir != filepath.Dir(dir); {
 		if dir = filepath.Dir(dir); slices.Contains(at.projects, dir) || gitDirIn(dir) != "" {
@@ -100,7 +100,7 @@ func matchesAny(patterns []string, files ...string) bool {
 	return false
 }
 
-// firstLink cuts a path after its first link below dir, because Git refuses to look beyond a link.
+// firstLink truncates a path after its first symbolic link below dir, because Git rejects paths that pass through a link.
 func firstLink(dir, file string) string {
 	if pathIn(dir, file) == "" {
 		return realPath(file)
@@ -113,7 +113,7 @@ func firstLink(dir, file string) string {
 	return file
 }
 
-// gitIgnores asks the nearest repository above the file, if there is one.
+// gitIgnores reports whether the innermost Git repository that contains the file ignores it.
 func gitIgnores(file string) (bool, error) {
 	top := topAbove(filepath.Dir(file))
 	if top == "" {
@@ -122,11 +122,11 @@ func gitIgnores(file string) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), gitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "git", "-C", top, "-c", "core.fsmonitor=", "check-ignore", "--quiet", "./"+pathIn(top, file))
-	// An agent that a Git hook has started inherits GIT_DIR and the like, which may name another repository.
+	// Remove variables such as GIT_DIR, because they may point to another repository if a Git hook started the agent.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GIT_") && !strings.HasPrefix(v, "GIT_CONFIG") })
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
-	if err == nil || cmd.ProcessState.ExitCode() == 1 && len(out) == 0 { // Git only warns of rules that it cannot read
+	if err == nil || cmd.ProcessState.ExitCode() == 1 && len(out) == 0 { // treat a warning as an error, because Git only warns about unreadable ignore rules
 		return err == nil, nil
 	}
 	return false, fmt.Errorf("git check-ignore: %w %.300q", err, strings.TrimSpace(string(out)))

@@ -15,18 +15,18 @@ const maxPathBytes = 4096
 // location is a file's place in a project.
 type location struct {
 	project string // the project's folder
-	root    string // project, or a linked worktree in it
-	path    string // relative to root, with slashes, after following links; empty for a turn
-	target  string // absolute, after following links
+	root    string // the project's folder, or the linked worktree inside it that contains the file
+	path    string // the target as a slash-separated path relative to root; empty if the event is a finished turn
+	target  string // the file's absolute path, with links resolved
 	alias   string // the absolute path as the agent named it: links inside the project are not resolved
 
 	projects []string // all project folders, with links resolved
 }
 
-// locate finds the first project that contains file, or cwd if file is empty. If none does, the location has the
-// first project's folder. A link whose target is outside the project counts as outside.
+// locate finds the first project that contains the file, after resolving links. Without a file, it uses the working
+// directory. If no project matches, the returned location names the first project.
 func locate(projects []string, cwd, file string) (at location, inside bool) {
-	named, _ := filepath.Abs(relativeTo(cwd, file)) // it fails only without a current folder
+	named, _ := filepath.Abs(relativeTo(cwd, file)) // Abs fails only if the working directory is unavailable
 	target := realPath(named)
 	if projects = slices.DeleteFunc(slices.Clone(projects), func(dir string) bool { return dir == "" }); len(projects) == 0 {
 		projects = []string{cwd}
@@ -48,7 +48,7 @@ func locate(projects []string, cwd, file string) (at location, inside bool) {
 	return location{project: first, root: first}, false
 }
 
-// aliasIn follows the links in a file's path until it reaches project.
+// aliasIn resolves the links in a file's path up to the project's folder. Links inside the project stay unresolved.
 func aliasIn(project, file string) string {
 	alias := file
 	for dir := filepath.Dir(file); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
@@ -81,8 +81,8 @@ func realPath(name string) string {
 	return name
 }
 
-// worktreeOf returns the linked worktree below project that contains target, or else project. Claude Code creates
-// its worktrees in .claude/worktrees.
+// worktreeOf returns the linked worktree inside the project that contains the target file. If there is none, it returns
+// the project's folder. Claude Code creates such worktrees in .claude/worktrees.
 func worktreeOf(target, project string) string {
 	for dir := target; len(dir) > len(project); dir = filepath.Dir(dir) {
 		if own := gitDirIn(dir); own != "" && commonGitDir(own) != own {
@@ -143,7 +143,7 @@ func branchOf(dir string) string {
 		return ""
 	}
 	branch, ok := strings.CutPrefix(readGitFile(filepath.Join(gitDir, "HEAD")), "ref: refs/heads/")
-	if !ok || branch == ".invalid" { // the placeholder of the reftable format
+	if !ok || branch == ".invalid" { // with Git's reftable format, the HEAD file always names ".invalid"
 		return ""
 	}
 	return branch

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/agenthook"
 )
 
-// edit installs command in a file, or uninstalls if command is empty.
+// edit installs a hook command in a settings file. An empty command uninstalls the hook.
 func edit(file, command string) (changed bool, err error) {
 	s, err := agenthook.ReadSettings(file)
 	if err != nil {
@@ -55,7 +55,7 @@ func TestUninstallRestoresEveryByte(t *testing.T) {
 	}
 }
 
-// Later versions must still recognise these bytes.
+// This test pins the installed settings, because later versions must still recognise them.
 func TestInstalledSettings(t *testing.T) {
 	file := write(t, filepath.Join(t.TempDir(), "settings.json"), "{\n    \"model\": \"m\"\n}\n")
 	testkit.Must(edit(file, "run"))

@@ -17,8 +17,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// BenchmarkInstalledHook measures what an agent waits for: the installed shell line, from its start until its
-// outputs close, before and after an edit. `make agent-hook-time` runs it.
+// BenchmarkInstalledHook measures how long the hooks before and after an edit delay an agent. It times the installed
+// shell command until the command's outputs close. `make agent-hook-time` runs it.
 func BenchmarkInstalledHook(b *testing.B) {
 	program := os.Getenv("WAYSTATION_BIN")
 	if program == "" {
@@ -68,7 +68,7 @@ func timeHook(b *testing.B, program string, up bool, kib int) {
 		testkit.Must(hook.CombinedOutput())
 		took, cpu = append(took, time.Since(began)), cpu+hook.ProcessState.UserTime()+hook.ProcessState.SystemTime()
 	}
-	check := command(program, "outbox", installed.Outbox) // a hook that fails would be fast too
+	check := command(program, "outbox", installed.Outbox) // verify that the packets were stored, because a failing hook would also be fast
 	want := fmt.Sprintf("%d packet", len(took))
 	if up {
 		testkit.Must(command(program, "outbox", "flush", installed.Outbox).Output())

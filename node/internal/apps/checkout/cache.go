@@ -1,12 +1,12 @@
 // Package checkout gives each packet of `work --checkout` a worktree at its commit.
 //
-// A Cache has one bare clone for each repository. Under the clone's lock, a packet's commit is looked for in the
-// clone, in the packet's bundle and at the operator's origin; the last resort is a stand-in made from the packet's
-// diff. The files are then checked out into a new folder, which stays locked until it is removed. The system
-// releases the locks of a killed worker, so any number of processes can share a cache and remove each other's remains.
+// A Cache has one bare clone for each repository. It looks for a packet's commit in the clone, then in the packet's
+// bundle, and then at the origin. As a last resort, it builds a stand-in commit from the packet's diff. The files are
+// checked out into a new folder, which stays locked until it is removed. Several processes can share a cache. They can
+// also clean up after a killed worker, because the operating system releases that worker's locks.
 //
-// A packet is a sender's data. Only object ids, tags and repository names that were checked become arguments of git,
-// and the packet's URL is never used.
+// Packets are untrusted. Only validated object ids, tags and repository names are passed to git as arguments. The
+// packet's URL is never used.
 package checkout
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// The folders of a cache, below its version.
+// A cache has one folder named layoutVersion, which contains the other folders.
 const (
 	layoutVersion = "v1"
 	fetchedDir    = "fetched"  // clones that have an origin
@@ -33,10 +33,10 @@ const (
 	worktreesDir  = "worktrees"
 )
 
-// unusedLimit is how long a clone that can be fetched again is kept after its last packet.
+// unusedLimit is how long an unused clone is kept. It applies only to clones that can be fetched again from an origin.
 const unusedLimit = 30 * 24 * time.Hour
 
-// ErrNoCommit means that a packet has nothing to check out, and that this is no failure.
+// ErrNoCommit means that a packet has no commit to check out. Callers should not treat it as a failure.
 var ErrNoCommit = errors.New("there is nothing to check out")
 
 var errRefHasNoCommit = fmt.Errorf("%w: its ref was deleted, or does not lead to a commit", ErrNoCommit)
@@ -56,7 +56,7 @@ func Open(ctx context.Context, dir, namespace string, origin Origin) (*Cache, er
 	}
 	var major, minor int
 	if _, err := fmt.Sscanf(version, "git version %d.%d", &major, &minor); err == nil && major*1000+minor < 2032 {
-		return nil, fmt.Errorf("%s is too old: install Git 2.32 or later", version) // it would ignore GIT_CONFIG_GLOBAL
+		return nil, fmt.Errorf("%s is too old: install Git 2.32 or later", version) // older versions ignore GIT_CONFIG_GLOBAL
 	}
 	if dir, err = filepath.Abs(filepath.Join(dir, layoutVersion)); err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func (c *Cache) Sweep() error {
 			return nil
 		}
 		defer l.remove()
-		// A half-removed clone must never be used, so it is first moved to the worktrees.
+		// Move the clone to the worktrees folder before deleting it, so that no worker uses a partly deleted clone.
 		if err := os.Rename(path, c.newWorktreePath()); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -147,7 +147,7 @@ func (c *Cache) Sweep() error {
 	}))
 }
 
-// eachUnlocked locks each folder in sub that nobody uses, and passes the lock to f.
+// eachUnlocked locks each unlocked folder in one subfolder of the cache, and calls f with the path and the lock.
 func (c *Cache) eachUnlocked(sub string, f func(path string, l *fileLock) error) error {
 	entries, err := os.ReadDir(filepath.Join(c.dir, sub))
 	var paths []string

@@ -59,7 +59,7 @@ func TestCommitsComeFromBundles(t *testing.T) {
 			f.shows(c, first, "tail -1 a; git remote", "1000")
 			f.fails(c, packet(string(second.Content[:len(second.Content)/2+60]), "new", id), retried, "read the packet's bundle")
 			f.shows(c, second, head, id)
-			f.shows(f.open(f.origins()), second, head, id) // the origin has only its base
+			f.shows(f.open(f.origins()), second, head, id) // the origin has the bundle's base commit, but not the new commit
 		})
 	}
 }
@@ -153,7 +153,7 @@ func TestParseOrigin(t *testing.T) {
 	}
 }
 
-// The user's configuration is for fetching. A commit cannot make it run a filter, and a fetch does not prompt.
+// The user's Git configuration applies only to fetching. A commit must not trigger a configured filter, and a fetch must not prompt.
 func TestGitRunsNoOtherProgram(t *testing.T) {
 	f := newFixture(t)
 	id := f.commit("echo '* filter=mark' >.gitattributes")
@@ -184,7 +184,7 @@ func TestStalledFetchIsCanceled(t *testing.T) {
 		cancel(cause)
 		<-r.Context().Done()
 	}))
-	defer s.Close() // waits until git's helper has gone too
+	defer s.Close() // Close blocks until git's HTTP helper process has disconnected
 	testkit.IsError(t, "checkout", testkit.ErrorOf(f.open(s.URL).Checkout(ctx, packet("", "new", unknown))), cause)
 	testkit.Equal(t, "worktrees", f.cached("worktrees/*"), nil)
 }
@@ -257,7 +257,7 @@ func TestSweepRemovesUnusedClonesThatHaveAnOrigin(t *testing.T) {
 	c := f.open(f.origins())
 	f.shows(c, d, head, id)
 	f.shows(f.open(""), d, head, id)
-	for _, x := range []struct{ days, fetched int }{{29, 2}, {31, 0}} { // a clone and its lock
+	for _, x := range []struct{ days, fetched int }{{29, 2}, {31, 0}} { // a clone counts as 2 entries: its folder and its lock file
 		then := time.Now().AddDate(0, 0, -x.days)
 		for _, path := range f.cached("*/*") {
 			testkit.NoError(t, os.Chtimes(path, then, then))

@@ -18,14 +18,14 @@ const (
 	packetRefs = "refs/packets/"
 	// standInRefs holds the stand-ins. Each is named by the id of the original commit.
 	standInRefs = "refs/stand-ins/"
-	// idleFile exists in a clone while it is unlocked, unless its last user was interrupted.
+	// idleFile marks a clone whose last use ended cleanly. The file is missing during a use, and after an interrupted use.
 	idleFile = "idle"
 )
 
-// clone is the bare repository that the cache has for one repository. Its methods need its lock.
+// clone is the cached bare repository for one repository. Its methods require the caller to hold the clone's lock.
 type clone struct {
 	dir    string
-	origin string // "" if the worker may not fetch
+	origin string // the URL or folder to fetch from, or "" if fetching is not allowed
 
 	// A clone value serves one packet, and fetches the origin's refs at most once.
 	fetched  bool
@@ -34,7 +34,7 @@ type clone struct {
 
 func (c *clone) git() git { return git{dir: c.dir, env: localEnv()}.with("GIT_DIR=" + c.dir) }
 
-// use calls f while it holds the clone's lock. It creates the clone, or repairs what an interrupted git has left.
+// use locks the clone and calls f. If necessary, it first creates the clone, or repairs it after an interrupted git command.
 func (c *clone) use(ctx context.Context, objectFormat string, f func() error) error {
 	l, err := lock(ctx, c.dir)
 	if err != nil {
@@ -48,7 +48,7 @@ func (c *clone) use(ctx context.Context, objectFormat string, f func() error) er
 		}
 	}
 	if err = f(); ctx.Err() == nil {
-		_ = os.WriteFile(idle, nil, 0o600) // without the file, the next use only takes longer
+		_ = os.WriteFile(idle, nil, 0o600) // if this fails, the next use only runs a needless repair
 	}
 	return err
 }
@@ -146,8 +146,8 @@ func isComplete(ctx context.Context, g git, id string) bool {
 	return g.run(ctx, "rev-list", "--quiet", "--objects", id, "--not", "--branches", "--tags", "--glob="+packetRefs+"*") == nil
 }
 
-// unbundle stores the objects of the packet's bundle, if it has one, and returns the commit if that is now complete.
-// `git bundle unbundle` would add a pack for each packet, and every fifty packs git would repack the whole clone.
+// unbundle stores the objects of the packet's bundle, if any. It returns the commit's id if the clone now has all of the commit's
+// objects. It avoids `git bundle unbundle`, because that adds one pack per packet, and git repacks the whole clone after fifty packs.
 func (c *clone) unbundle(ctx context.Context, p *push) (string, error) {
 	if p.pack == nil {
 		return "", nil
@@ -188,8 +188,8 @@ func (c *clone) applyDiff(ctx context.Context, p *push, base string) (string, er
 	return id, g.run(ctx, "update-ref", standInRefs+p.commit, id)
 }
 
-// keep protects a commit from garbage collection until its ref's next packet. The reflog of HEAD also protects it for
-// at least 30 days. keep then runs git gc --auto.
+// keep protects a commit from garbage collection, and then runs git gc --auto. The protection lasts until the next
+// packet for the same ref. The reflog of HEAD also protects the commit for at least 30 days.
 func (c *clone) keep(ctx context.Context, ref, id string) error {
 	updates := fmt.Appendf(nil, "update %s %s\nupdate HEAD %[2]s\n", packetRefs+digest(ref), id)
 	if err := c.git().reading(updates).run(ctx, "update-ref", "--no-deref", "--create-reflog", "--stdin"); err != nil {
@@ -208,8 +208,8 @@ func (c *clone) forget(ctx context.Context, ref string) error {
 	return c.git().run(ctx, "update-ref", "-d", packetRefs+digest(ref))
 }
 
-// share makes dir a repository that borrows the clone's objects. With `git worktree add`, the branches, stashes,
-// hooks and settings that one command creates would be there for the next.
+// share creates a repository in dir that uses the clone's objects. It avoids `git worktree add`, because the branches,
+// stashes, hooks and settings that one packet's command creates would then be visible to later commands.
 func (c *clone) share(ctx context.Context, dir string) error {
 	if err := c.renameIfPresent(shallowFile, hiddenShallowFile); err != nil {
 		return err

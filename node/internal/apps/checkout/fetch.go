@@ -12,8 +12,8 @@ import (
 // delays only the first packet of a backlog.
 const fetchedFile = "fetched-at"
 
-// refresh fetches the origin's refs, because a cached commit may have new tags. One fetch since the packet was accepted
-// is enough, unless the packet's own tag is missing. Only in that case is a failed fetch an error.
+// refresh fetches the origin's refs, because a cached commit may have new tags. If the packet's own tag is missing, the fetch
+// must succeed. Otherwise refresh ignores errors, and skips the fetch if there has been one since the packet was accepted.
 func (c *clone) refresh(ctx context.Context, p *push, isTag bool) error {
 	if c.origin == "" {
 		return nil
@@ -23,7 +23,7 @@ func (c *clone) refresh(ctx context.Context, p *push, isTag bool) error {
 	}
 	text, _ := os.ReadFile(filepath.Join(c.dir, fetchedFile))
 	if last, err := time.Parse(time.RFC3339Nano, string(text)); err != nil || last.Before(p.accepted) || last.After(time.Now()) {
-		_ = c.fetchRefs(ctx) // the error stays in fetchErr
+		_ = c.fetchRefs(ctx) // fetchRefs records its error in c.fetchErr
 	}
 	return nil
 }
@@ -39,13 +39,13 @@ func (c *clone) fetchRefs(ctx context.Context) error {
 		c.fetchErr = fmt.Errorf("%w; check --checkout-from, and that `git ls-remote` can read it as the worker's user without a prompt", err)
 	}
 	if ctx.Err() == nil {
-		_ = os.WriteFile(filepath.Join(c.dir, fetchedFile), []byte(began.Format(time.RFC3339Nano)), 0o600) // or else the next packet fetches again
+		_ = os.WriteFile(filepath.Join(c.dir, fetchedFile), []byte(began.Format(time.RFC3339Nano)), 0o600) // after an error, the next packet fetches again
 	}
 	return c.fetchErr
 }
 
-// fetchFor fetches the origin's branches and tags. If the packet's commit is still missing, as after a forced push,
-// it fetches the commit by id, and failing that the packet's base. It is no error if the origin has neither.
+// fetchFor fetches the origin's branches and tags. If the packet's commit is still missing, for example after a force push, it
+// fetches the commit by id. If that fails, it fetches the packet's base commit. It returns nil even if the origin has neither commit.
 func (c *clone) fetchFor(ctx context.Context, p *push) error {
 	if err := c.fetchRefs(ctx); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (c *clone) fetchFor(ctx context.Context, p *push) error {
 }
 
 func (c *clone) fetch(ctx context.Context, refspecs ...string) error {
-	depth := "--update-shallow" // without it, git skips the refs of a shallow origin
+	depth := "--update-shallow" // without this flag, git skips the refs of a shallow origin
 	if _, err := os.Stat(filepath.Join(c.dir, shallowFile)); err == nil {
 		depth = "--unshallow"
 	}

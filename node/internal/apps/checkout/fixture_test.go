@@ -64,7 +64,7 @@ func (f *fixture) sh(script string) string {
 
 func (f *fixture) id(name string) string { return strings.TrimSpace(f.sh("git rev-parse " + name)) }
 
-// commit commits what the script has changed, and returns the commit's id.
+// commit runs a script, commits the changes, and returns the commit's id.
 func (f *fixture) commit(script string) string {
 	return strings.TrimSpace(f.sh(script + "; git add -A; git commit -q --allow-empty -m change; git rev-parse HEAD"))
 }
@@ -84,7 +84,7 @@ func (f *fixture) cached(pattern string) []string {
 	return testkit.Must(filepath.Glob(filepath.Join(f.root, "cache", "v1", pattern)))
 }
 
-// packet returns a packet of acme/api. The metadata are names and values in turn.
+// packet returns a delivery for the repository acme/api. The metadata arguments alternate between names and values.
 func packet(content string, metadata ...string) *client.Delivery {
 	d := &client.Delivery{RepoID: "acme/api", AcceptedAt: time.Now(), Content: []byte(content), Metadata: map[string]string{"ref": "refs/heads/main"}}
 	for i := 0; i < len(metadata); i += 2 {
@@ -93,7 +93,7 @@ func packet(content string, metadata ...string) *client.Delivery {
 	return d
 }
 
-// shows checks that a script prints want in the packet's worktree.
+// shows checks out a packet, runs a script in the worktree, and checks the script's output.
 func (f *fixture) shows(c *checkout.Cache, d *client.Delivery, script, want string) {
 	f.Helper()
 	w, err := c.Checkout(f.Context(), d)
@@ -107,7 +107,7 @@ const (
 	retried = false
 )
 
-// fails checks a packet's error, and that it leaves no worktree.
+// fails checks that checking out a packet returns the expected error and leaves no worktree behind.
 func (f *fixture) fails(c *checkout.Cache, d *client.Delivery, isDead bool, says string) {
 	f.Helper()
 	_, err := c.Checkout(f.Context(), d)

@@ -16,12 +16,12 @@ import (
 const (
 	// stopDelay is how long a canceled git may take to remove its lock files.
 	stopDelay = 3 * time.Second
-	// maxGitError leaves room for the remedy in a settlement's error.
+	// maxGitError limits git's error message, so that our advice still fits into the settlement's error text.
 	maxGitError = 1 << 10
 )
 
-// repositoryVariables make git use another repository than that of its folder. A worker that a hook has started
-// inherits some of them.
+// repositoryVariables are the environment variables that can point git to a different repository. A worker inherits
+// some of them if it is started from a Git hook.
 var repositoryVariables = []string{
 	"GIT_DIR", "GIT_COMMON_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_NAMESPACE",
 	"GIT_OBJECT_DIRECTORY", "GIT_ALTERNATE_OBJECT_DIRECTORIES", "GIT_QUARANTINE_PATH", "GIT_SHALLOW_FILE",
@@ -34,8 +34,8 @@ func withoutRepository(env []string) []string {
 	})
 }
 
-// localEnv is for every git that reads a sender's data. It hides the user's configuration, so that a commit's
-// .gitattributes finds no filter program to run, and all workers produce the same files and commits.
+// localEnv returns the environment for git commands that read a sender's data. It hides the user's Git configuration, so
+// that a commit's .gitattributes cannot run a filter program, and so that all workers produce the same files and commits.
 func localEnv() []string {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "GIT_") && !strings.HasPrefix(v, "GIT_EXEC_PATH=")
@@ -44,8 +44,8 @@ func localEnv() []string {
 		"GIT_AUTHOR_NAME=waystation", "GIT_AUTHOR_EMAIL=", "GIT_COMMITTER_NAME=waystation", "GIT_COMMITTER_EMAIL=")
 }
 
-// fetchEnv keeps the user's configuration, which has the credentials, and turns off every prompt. It also ends an
-// HTTP transfer that stalls for two minutes, unless the user has set other limits.
+// fetchEnv returns the environment for fetching. It keeps the user's Git configuration for the credentials, and
+// disables prompts. An HTTP transfer is aborted if it stalls for two minutes, unless the user has set other limits.
 func fetchEnv() []string {
 	return slices.Concat(
 		[]string{"GIT_HTTP_LOW_SPEED_LIMIT=1", "GIT_HTTP_LOW_SPEED_TIME=120"},

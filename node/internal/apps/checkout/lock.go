@@ -14,7 +14,7 @@ const (
 	lockPoll   = 20 * time.Millisecond
 )
 
-// fileLock is the exclusive right to a folder, which need not exist. It is held on a file beside the folder.
+// fileLock is an exclusive lock for a folder, which need not exist. The lock is held on a file next to the folder.
 type fileLock struct{ file *os.File }
 
 // lock waits for a folder's lock until ctx ends.
@@ -43,13 +43,13 @@ func tryLock(dir string) (*fileLock, error) {
 	return l, nil
 }
 
-func (l *fileLock) release() { _ = l.file.Close() } // nothing was written
+func (l *fileLock) release() { _ = l.file.Close() } // the error is irrelevant, because the file is never written
 
 // remove releases the lock, and deletes its file.
 func (l *fileLock) remove() {
 	err := os.Remove(l.file.Name())
 	l.release()
-	if err != nil { // Windows deletes only a file that nobody has open
+	if err != nil { // retry after closing, because Windows cannot delete an open file
 		_ = os.Remove(l.file.Name()) // if this fails too, Sweep removes the file later
 	}
 }

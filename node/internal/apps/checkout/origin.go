@@ -11,10 +11,10 @@ import (
 // placeholder stands for the repository's name in an Origin.
 const placeholder = "{repo}"
 
-// Origin is the URL or folder that the operator allows fetches from. The empty Origin allows none.
+// Origin is the URL or folder from which a worker may fetch. An empty Origin disables fetching.
 type Origin string
 
-// ParseOrigin checks that a repository's name can only choose a path within the origin, and makes a folder absolute.
+// ParseOrigin validates an origin, and makes a folder's path absolute. {repo} may appear only in the path, so that senders cannot choose the host.
 func ParseOrigin(s string) (Origin, error) {
 	if strings.ContainsAny(strings.ReplaceAll(s, placeholder, ""), "{}") {
 		return "", errors.New("the only placeholder is " + placeholder)
@@ -34,7 +34,7 @@ func ParseOrigin(s string) (Origin, error) {
 	return Origin(folder), err
 }
 
-// hasPassword does not use net/url, which refuses some passwords that git accepts.
+// hasPassword reports whether a URL contains a password. It avoids net/url, because that package rejects some passwords that git accepts.
 func hasPassword(url string) bool {
 	_, rest, _ := strings.Cut(url, "://")
 	authority, _, _ := strings.Cut(rest, "/")
@@ -55,7 +55,7 @@ func (o Origin) of(repo string) (string, error) {
 	return strings.ReplaceAll(string(o), placeholder, repo), nil
 }
 
-// unsafeInPath is true for whatever a URL, a shell on an SSH host or a file system might interpret.
+// unsafeInPath reports whether a character may have a special meaning in a URL, in a shell on an SSH host, or in a file system.
 func unsafeInPath(r rune) bool {
 	return !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Digit) && !strings.ContainsRune("._+-", r)
 }

@@ -14,21 +14,21 @@ import (
 // ownSender matches the packet ids of `git install` and of the CI steps.
 var ownSender = regexp.MustCompile(`^(git-[0-9a-f]{32}|ci-[0-9a-f]{12}-[0-9a-f]{16}(-\d+)?)$`)
 
-// push is what a packet says about its commit. Its ids are checked, so they are safe as arguments of git.
+// push describes a packet's commit. The object ids are validated, so they are safe to pass to git.
 type push struct {
 	ref    string
-	commit string // may name an annotated tag; all zeros if the ref was deleted
+	commit string // the id of the commit or of an annotated tag; all zeros if the ref was deleted
 	base   string // the commit that the content applies to; "" if there is none
-	tree   string // the tree that the diff must lead to; "" if that cannot be checked
+	tree   string // the expected tree id after applying the diff, or "" to skip that check
 	value  string // the ref's new value, which is the commit or its annotated tag
 
 	accepted  time.Time
-	metadata  map[string]string // not checked
+	metadata  map[string]string // the packet's metadata, which are not validated
 	isWebhook bool
 
 	pack   []byte // the objects of a bundle
 	diff   []byte
-	isDiff bool // an empty commit has an empty diff
+	isDiff bool // the content is a diff, possibly an empty one
 }
 
 func parsePush(d *client.Delivery) (*push, error) {
@@ -45,7 +45,7 @@ func parsePush(d *client.Delivery) (*push, error) {
 		ref: m["ref"], commit: cmp.Or(m["commit"], m["new"]), base: m["base"], tree: m["tree"], value: cmp.Or(m["new"], m["commit"]),
 		accepted: d.AcceptedAt, metadata: m,
 	}
-	if p.tree == "" { // a sender that names the tree also names the base, if there is one
+	if p.tree == "" { // if the metadata name a tree, an empty base really means that there is no base
 		p.base = cmp.Or(p.base, m["old"])
 	}
 	if isZero(p.base) {

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// Whatever a webhook's body has, only object ids reach git, and the body is never taken for a diff or bundle.
+// For any webhook body, only valid object ids may be passed to git, and the body must not be treated as a diff or bundle.
 func FuzzWebhook(f *testing.F) {
 	body := `{"ref":"refs/tags/v1","before":"","after":"` + strings.Repeat("a", 40) + `"}`
 	f.Add(body)

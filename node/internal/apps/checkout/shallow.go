@@ -16,8 +16,8 @@ const (
 	hiddenShallowFile = "shallow.hidden"
 )
 
-// cutHistory makes the clone shallow where a commit's ancestors are missing, as they are if the sender is a shallow
-// clone, or has sent them as diffs. It returns the commit. If files are missing too, it changes nothing and returns "".
+// cutHistory marks the clone as shallow where a commit's ancestors are missing, and returns the commit's id. Ancestors can be missing
+// if the sender has a shallow clone, or sent them as diffs. If files are missing too, cutHistory changes nothing and returns "".
 func (c *clone) cutHistory(ctx context.Context, name string) (string, error) {
 	id := c.peel(ctx, name)
 	if id == "" {
@@ -47,7 +47,7 @@ func (c *clone) cutHistory(ctx context.Context, name string) (string, error) {
 	return id, os.Rename(trial, filepath.Join(c.dir, shallowFile))
 }
 
-// parents returns the parents of every commit in the clone. A walk by git would fail at the first missing one.
+// parents returns the parents of every commit in the clone. It does not let git walk the history, because that fails at a missing parent.
 func (c *clone) parents(ctx context.Context) (map[string][]string, error) {
 	objects, err := c.git().output(ctx, "cat-file", "--batch-all-objects", "--unordered", "--batch-check=%(objecttype) %(objectname)")
 	if err != nil {

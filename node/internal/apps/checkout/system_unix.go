@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// detach gives git its own session. It then has no terminal on which ssh could ask a question, and canceling it
-// also stops its helpers.
+// detach runs git in its own Unix session, so that ssh has no terminal to prompt on. Canceling the command also stops
+// git's child processes.
 func detach(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }

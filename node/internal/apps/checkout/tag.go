@@ -9,7 +9,7 @@ import (
 
 const tagRefs = "refs/tags/"
 
-// The two parts of a tag's line "tagger", as git accepts them.
+// These patterns match the two parts of a valid "tagger" line in a tag object.
 var (
 	validAuthor = regexp.MustCompile(`^[^<>\n\x00]* <[^<>\n\x00]*>$`)
 	validTime   = regexp.MustCompile(`^[1-9]\d{0,11} [+-]\d{4}$`)
@@ -65,7 +65,7 @@ func (c *clone) tagValue(ctx context.Context, p *push, id string) (string, error
 	return c.git().reading(tag).output(ctx, "mktag")
 }
 
-// forceTag sets a tag, and deletes those that are in its way: v1 and v1/rc cannot both exist.
+// forceTag sets a tag, and deletes tags with conflicting names. For example, Git cannot store both v1 and v1/rc.
 func forceTag(ctx context.Context, g git, ref, value string) error {
 	if g.run(ctx, "update-ref", ref, value) == nil {
 		return nil

@@ -23,7 +23,7 @@ func TestTagOfACachedCommit(t *testing.T) {
 	const describe = "git describe; git rev-parse v2.0"
 	f.shows(c, fromCI, describe, "v2.0\n"+tag)
 
-	// A tag's packet sees the tag as it was sent, even if the origin has moved it. Other packets see the origin's tag.
+	// Move the tag at the origin. The tag's own packet must still get the tag as it was sent, while other packets get the origin's tag.
 	f.sh("git tag -f v2.0 HEAD^; git push -qf origin v2.0")
 	f.shows(c, packet("", "new", id), "git rev-parse v2.0", first)
 	f.shows(c, fromHook, describe, "v2.0\n"+tag)
@@ -55,7 +55,7 @@ func TestShallowOrigin(t *testing.T) {
 	c := f.open(filepath.Join(f.root, "shallow"))
 	d := packet("", "new", id)
 	f.shows(c, d, "git rev-list HEAD; git count-objects -v | grep in-pack", id+"\nin-pack: 0")
-	f.sh("cd ../cache/v1/fetched/*/; rm idle; mv shallow shallow.hidden") // as a killed worker may leave it
+	f.sh("cd ../cache/v1/fetched/*/; rm idle; mv shallow shallow.hidden") // simulate a worker that was killed during a checkout
 	f.shows(c, d, "git rev-list HEAD", id)
 	f.sh("git -C ../shallow fetch -q --unshallow")
 	f.shows(c, packet("", "new", id), "git rev-list --count HEAD", "2")

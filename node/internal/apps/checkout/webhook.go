@@ -15,11 +15,11 @@ import (
 	"github.com/waystation/waystation/internal/protocol/httpmeta"
 )
 
-// maxTextBytes limits an author and a subject, as `git install` does.
+// maxTextBytes limits the length of a commit's author and subject in the metadata. `git install` uses the same limit.
 const maxTextBytes = 256
 
-// pushEvent has the fields in which the push webhooks of GitHub, GitLab and Gitea agree. Their other fields for the
-// commit may be null, or show a later value of the ref.
+// pushEvent has the fields that are common to the push webhooks of GitHub, GitLab and Gitea. Other fields that name the
+// commit are not used, because they may be null or show a later value of the ref.
 type pushEvent struct {
 	Ref    string `json:"ref"`
 	Before string `json:"before"`
@@ -70,7 +70,7 @@ func decodePushEvent(d *client.Delivery) (e pushEvent, err error) {
 	return e, err
 }
 
-// addPushMetadata describes a webhook's push to the command and to next packets. It replaces nothing that was sent.
+// addPushMetadata adds the details of a webhook's push to the packet's metadata. It does not overwrite existing entries.
 func addPushMetadata(ctx context.Context, metadata map[string]string, p *push, w *Worktree) error {
 	text, err := gitIn(w.Dir).output(ctx, "log", "-1", "--format=%H%n%an <%ae>%n%s")
 	if err != nil {

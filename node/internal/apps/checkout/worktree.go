@@ -10,7 +10,7 @@ import (
 // Worktree is a Git repository with the files of one packet's commit, and a detached HEAD.
 type Worktree struct {
 	Dir string // absolute
-	// FetchErr is set if the origin could not be read, so that the tags are those of an earlier fetch.
+	// FetchErr is set if fetching from the origin failed. The worktree's tags may then be out of date.
 	FetchErr error
 	lock     *fileLock
 }
@@ -45,7 +45,7 @@ func (w *Worktree) Environ(env []string) []string {
 	return append(withoutRepository(env), "PWD="+w.Dir)
 }
 
-// Remove deletes the worktree with all that its command has left there. After an error, [Cache.Sweep] tries again.
+// Remove deletes the worktree, including files that the command created. After an error, [Cache.Sweep] tries again.
 func (w *Worktree) Remove() error {
 	defer w.lock.remove()
 	if os.RemoveAll(w.Dir) == nil {

@@ -13,14 +13,14 @@ import (
 // Try takes an exclusive lock on f, and reports whether it could.
 func Try(f *os.File) (bool, error) { return try(f, true) }
 
-// TryShared takes a lock that excludes only exclusive ones, and reports whether it could.
+// TryShared takes a shared lock on f, and reports whether it succeeded.
 func TryShared(f *os.File) (bool, error) { return try(f, false) }
 
 // Unlock releases the lock at once, also if a child process has inherited f.
-func Unlock(f *os.File) { _ = unlock(f) } // closing unlocks too
+func Unlock(f *os.File) { _ = unlock(f) } // if this fails, closing the file releases the lock
 
-// Await calls try until it reports success or an error, with growing pauses up to maxPause. If ctx ends, it tries
-// once more, because this process may have been suspended, and then returns the error of ctx.
+// Await calls a function until it reports success or an error. The pauses between calls grow up to maxPause. When ctx ends,
+// Await makes one last call before returning the error of ctx, because the process may have been suspended while it waited.
 func Await(ctx context.Context, maxPause time.Duration, try func() (bool, error)) error {
 	for pause := (cadence.Backoff{Min: 100 * time.Microsecond, Max: maxPause}); ; cadence.Sleep(ctx, pause.Next()) {
 		if done, err := try(); done || err != nil {
@@ -31,7 +31,7 @@ func Await(ctx context.Context, maxPause time.Duration, try func() (bool, error)
 	}
 }
 
-// IsAt reports whether path still names the open file. A lock on a file that was removed or replaced excludes nobody.
+// IsAt reports whether the path still refers to the open file. If the file was removed or replaced, its lock no longer excludes other processes.
 func IsAt(f *os.File, path string) bool {
 	opened, err := f.Stat()
 	named, nameErr := os.Stat(path)

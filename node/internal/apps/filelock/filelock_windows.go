@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lockedRange lies beyond a file's content, because Windows lets nobody else read a locked range.
+// lockedRange returns an offset far beyond the end of the file, because Windows prevents other processes from reading a locked range.
 func lockedRange() *windows.Overlapped { return &windows.Overlapped{OffsetHigh: 1} }
 
 func try(f *os.File, exclusive bool) (bool, error) {

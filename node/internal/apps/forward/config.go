@@ -31,7 +31,7 @@ type Config struct {
 	Header http.Header
 	// FallbackHeader, unless empty, replaces Header in requests to Fallback. If it has no Content-Type, Header's is used.
 	FallbackHeader http.Header
-	// FallbackStatus lists further statuses after which Fallback gets the packet.
+	// FallbackStatus lists additional HTTP statuses that cause the packet to be sent to Fallback.
 	FallbackStatus Statuses
 	// MaxHeaders limits a request's headers, in bytes. Metadata that does not fit is omitted.
 	MaxHeaders int
@@ -43,15 +43,15 @@ type Config struct {
 	MaxResult int
 	// WholeAnswers exempts a model's answer from MaxResult.
 	WholeAnswers bool
-	// UsageCost makes a model's usage the packet's cost.
+	// UsageCost sets the packet's cost to the number of tokens that the model reports.
 	UsageCost bool
-	// SkipCached leaves the tokens that the provider has read from its cache out of the usage.
+	// SkipCached excludes cached tokens from the model's token count.
 	SkipCached bool
-	// Warn reports what the operator should know about a packet.
+	// Warn reports a warning about a packet to the operator.
 	Warn func(d *client.Delivery, text string)
-	// HoldGroup makes a 429 or an outage of URL hold the whole group.
+	// HoldGroup pauses deliveries to the whole group when the service returns 429 or is down.
 	HoldGroup bool
-	// OutageGrace is provider.Judge.Grace.
+	// OutageGrace is how long failed attempts are not counted while it is unclear whether the packet or the service is at fault.
 	OutageGrace time.Duration
 	// StreamOutput copies the body of a 2xx response to the packet's live output as it arrives.
 	StreamOutput bool

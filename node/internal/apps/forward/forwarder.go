@@ -35,9 +35,9 @@ func (f *Forwarder) Close() {
 	f.fallback.close()
 }
 
-// Handler returns a handler that posts the packet, waits for the response, and returns the error to settle
-// the packet with, or nil for done. It charges no attempt while the service is down.
-// It may send a HEAD request to Config.URL after a failure, to find that out.
+// Handler returns a handler that posts the packet and waits for the response. The handler's error decides the
+// settlement, and nil means done. Attempts are not counted while the service is down. After a failure, the handler may
+// send a HEAD request to Config.URL to check whether the service is down.
 func (f *Forwarder) Handler() client.Handler {
 	judge := &provider.Judge{HoldGroup: f.cfg.HoldGroup, Grace: f.cfg.OutageGrace, Probe: f.probe}
 	return func(ctx context.Context, d *client.Delivery) error {
@@ -97,8 +97,8 @@ func (f *Forwarder) post(ctx context.Context, p *connPool, to *Config, d *client
 // probeTimeout limits the HEAD request that checks the service.
 const probeTimeout = 5 * time.Second
 
-// probe reports whether the service answers a request without a packet. A status that only refuses
-// the method or the missing signature counts as an answer.
+// probe sends a HEAD request, and reports whether the service is up. The service also counts as up if it only rejects
+// the method or the missing signature.
 func (f *Forwarder) probe(ctx context.Context, failure *provider.Failure) bool {
 	if failure.Cause == provider.Rejected { // a rejection already proves that the service answers
 		return true

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// Each step is a repository, the status for its packet, the status for a HEAD request, and whether an
-// attempt is charged. The status 0 cuts the connection.
+// Each step has a repository, the HTTP status for its packet, the HTTP status for a HEAD request, and whether the
+// attempt must be counted. With status 0, the service closes the connection instead of responding.
 func TestWhichFailuresAreCharged(t *testing.T) {
 	for name, steps := range map[string]string{
 		"proxy without a service":       "a 502 502 no, a 504 504 no, a 502 502 no",

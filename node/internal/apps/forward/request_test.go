@@ -177,7 +177,7 @@ func TestReadKeys(t *testing.T) {
 	if err != nil || len(keys) != 2 || string(keys[1]) != strings.Repeat("k", 24) {
 		t.Errorf("%d keys, %v", len(keys), err)
 	}
-	// As Notepad and PowerShell write it, joined by cat, and copied from a .env file.
+	// Key files may be written by Notepad or PowerShell, joined with cat, or copied from a .env file.
 	for _, text := range []string{
 		"\ufeffwhsec_" + good + "\r\n", "\xff\xfe" + strings.Join(strings.Split(good+"\r\n", ""), "\x00") + "\x00",
 		"# old\n\ufeff" + good, `"whsec_` + good + `"`, "SECRET=" + good, "export SECRET='whsec_" + good + "'",

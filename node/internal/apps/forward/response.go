@@ -15,7 +15,7 @@ import (
 // costHeader has the packet's cost in a request, and the real cost in a response or its trailer.
 const costHeader = "Waystation-Cost"
 
-// maxDiscardBytes limits how much more of a response is read, so that its connection can be reused.
+// maxDiscardBytes limits how much of an unneeded response body is read. Reading a body to its end allows the connection to be reused.
 const maxDiscardBytes = 256 << 10
 
 // closeWait is how long a response may stay open after the last event of a chat completion.
@@ -27,8 +27,8 @@ type reply struct {
 	body []byte
 }
 
-// readBody returns as much of a successful response as the settlement needs. It reads a stream to its end,
-// because any event may be an error. abort ends the request.
+// readBody reads as much of the response as is needed to settle the packet. It reads an event stream completely,
+// because any event may report an error. The abort function must cancel the request.
 func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func()) (*reply, *provider.Failure) {
 	r := new(reply)
 	switch {
@@ -72,7 +72,7 @@ func (f *Forwarder) readBody(resp *http.Response, d *client.Delivery, abort func
 		failure = &provider.Failure{Err: fmt.Errorf("read answer: %w", err)}
 	}
 	joiner.Flush()
-	if r.body = raw.bytes; raw.room == 0 || f.cfg.StreamOutput { // followers compare the result with the output
+	if r.body = raw.bytes; raw.room == 0 || f.cfg.StreamOutput { // the result must match the live output, because --follow compares them
 		r.body = joined.bytes
 	}
 	return r, failure
@@ -105,7 +105,7 @@ func IsServiceDown(err error) bool {
 // packets.
 var ErrGone = errors.New("the service is gone for good")
 
-// markFailure prepares the error of f, which may be nil, for IsServiceDown and ErrGone.
+// markFailure wraps a failure's error, so that IsServiceDown and errors.Is(err, ErrGone) can classify it. f may be nil.
 func markFailure(f *provider.Failure) *provider.Failure {
 	switch {
 	case f == nil:

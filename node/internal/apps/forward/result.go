@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/client/provider"
 )
 
-// finish passes on the body of a successful response.
+// finish stores the body of a successful response as the packet's result, and passes the body to Config.Next if that is set.
 func (f *Forwarder) finish(d *client.Delivery, r *reply) error {
 	limit, tooLarge := f.cfg.MaxResult, len(r.body) > maxResultBytes
 	if f.cfg.WholeAnswers && (r.Asked || r.FromModel) {
@@ -44,18 +44,18 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 		f.warnOfUsage.Do(func() {
 			f.cfg.Warn(d, `the model reported no usage: for a budget in tokens, add "stream_options":{"include_usage":true} to streamed requests`)
 		})
-	case !f.cfg.UsageCost: // the budget may be in another unit
+	case !f.cfg.UsageCost: // only warn, because the group's budget may not be measured in tokens
 		f.warnOfUsage.Do(func() {
 			f.cfg.Warn(d, fmt.Sprintf("the model used %d tokens, but a cost of %d is charged: if the group has a budget in tokens, give --usage-cost", tokens, max(d.Cost, 1)))
 		})
-	case failed: // the count may be incomplete
+	case failed: // charge at least the estimate, because a failed response may report too few tokens
 		d.SetCost(max(tokens, d.Cost))
 	default:
 		d.SetCost(tokens)
 	}
 }
 
-// isRefusal reports whether a status means that the model has not run. After other 5xx statuses it may have.
+// isRefusal reports whether an HTTP status shows that the model did not run. Other 5xx statuses leave that unknown.
 func isRefusal(status int) bool {
 	return status/100 == 4 && status != http.StatusRequestTimeout || status == http.StatusServiceUnavailable || status == provider.StatusOverloaded
 }

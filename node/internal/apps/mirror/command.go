@@ -43,15 +43,15 @@ func addFlags(fs *pflag.FlagSet) *options {
 // mirrorPrefix starts the default name of a mirror's group.
 const mirrorPrefix = "mirror-"
 
-// A batch is the packets of one repository that are in flight at a time. They share one round trip to the
-// target cluster, which may be far away. The upper bound is the most that a group allows.
+// A batch is a group of packets from one repository that share one round trip to the target cluster. maxMirrorBatch is
+// the largest batch size that a consumer group allows.
 const minMirrorBatch, maxMirrorBatch = 128, 1024
 
 // credit returns how many packets the mirror holds at most.
 func (o *options) credit() int { return max(16*o.concurrency, minMirrorBatch) }
 
-// batch returns the size of a batch. It is a small part of the credit, because a repository whose backlog
-// is full on the target keeps its batch while it waits.
+// batch returns the batch size. It is only a small part of the credit, because a batch keeps using credit while it
+// waits for room in a full backlog on the target.
 func (o *options) batch() int { return min(max(o.credit()/8, minMirrorBatch), maxMirrorBatch) }
 
 // Run forwards one cluster's packets to another until it is stopped.
@@ -148,8 +148,8 @@ func targetError(err error) error {
 	return &command.HintedError{Cause: err, Text: "--to: " + forTarget.Replace(err.Error())}
 }
 
-// refusalError returns an error if the mirror exited by itself although the target has refused packets. It matters if
-// the nodes could not report the remaining packets.
+// refusalError returns an error if --exit-when-empty ended the mirror after the target had refused packets. This check
+// is needed when the source's nodes cannot report how many packets remain.
 func refusalError(exited bool, group string, x Stats) error {
 	if exited && x.Refused > 0 {
 		return fmt.Errorf("mirror: the target refused %d packets: see `dead list --group %s`", x.Refused, command.ShellWord(group))

@@ -1,6 +1,5 @@
-// Package mirror forwards the packets of one cluster to another, in order within each repository
-// and under the same ids. Use it to connect regions, or to move to a cluster with more partitions.
-// mirror.go is its only file.
+// Package mirror forwards the packets of one cluster to another, in order within each repository and under the same
+// ids. Use it to connect regions, or to move to a cluster with more partitions. Start with mirror.go.
 //
 // A mirror is a worker of a consumer group on the source. The group's cursors store the mirror's
 // progress, so it resumes there after a stop or a crash. It then resends the packets that it had
@@ -53,9 +52,9 @@ type Mirror struct {
 	incomplete                              atomic.Uint64
 }
 
-// Stats counts packets. Forwarded were accepted by the target, and include Duplicates, which it
-// already had. Skipped came from the target, or with Config.SkipMirrored from any mirror. Refused were
-// refused by the target permanently.
+// Stats counts a mirror's packets. Forwarded counts the packets that the target accepted, including the Duplicates that
+// it already had. Skipped counts the packets that came from the target or, with Config.SkipMirrored, from any mirror.
+// Refused counts the packets that the target refused permanently.
 type Stats struct {
 	Forwarded  uint64 `json:"forwarded,string"`
 	Duplicates uint64 `json:"duplicates,string"`
@@ -131,15 +130,15 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 			stop = err
 			break
 		}
-		// The repository's name already keeps the packet unordered. The flag also ensures that the target can forget the
-		// repository. A longer batch does not get the flag, because the batch contains next packets, which must stay in order.
+		// Set Unordered, so that the target can forget the packet's single-use repository afterwards. Do not set it in a batch
+		// of several packets, because such a batch contains next packets (published by settlements), which must stay in order.
 		p.Unordered = len(batch) == 1 && wire.IsUnorderedRepo(d.RepoID)
 		send, indexes = append(send, p), append(indexes, i)
 		done = i + 1
 	}
 	receipts, err := m.cfg.Target.PublishBatch(ctx, send)
 	for i := range receipts {
-		if receipts[i].ContentDiffers && !strings.HasPrefix(receipts[i].Withdrawn, "erased") { // an erase removes the checksum
+		if receipts[i].ContentDiffers && !strings.HasPrefix(receipts[i].Withdrawn, "erased") { // an erased packet has no checksum to compare
 			var failed error
 			if receipts[i], failed = m.resolveConflict(ctx, batch[indexes[i]], send[i]); failed != nil {
 				receipts, err = receipts[:i], failed
@@ -206,7 +205,7 @@ func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route str
 	return p, nil
 }
 
-// rootOf returns the root that gives a packet the same age on the target as on the source.
+// rootOf returns the Root field for a forwarded packet. The root determines a packet's age, which must be the same in both clusters.
 func (m *Mirror) rootOf(d *client.Delivery) string {
 	switch {
 	case strings.HasPrefix(d.Root, "/"):

@@ -143,7 +143,7 @@ func TestRunForwardsInOrderAndStopsAtARefusal(t *testing.T) {
 // Each cluster gets one packet from a sender, and must end with one copy of each packet that reaches it.
 func TestNoPacketReturns(t *testing.T) {
 	for name, c := range map[string]struct {
-		mirrors      string // run one after the other; "A" is the cluster a under the id that a restore gave it
+		mirrors      string // the mirrors to run, in order; "A" means cluster "a" after a restore has changed its id
 		skipMirrored bool
 		want         map[byte]string
 	}{
@@ -189,7 +189,7 @@ func TestWarningsNameThePacket(t *testing.T) {
 	testkit.Equal(t, log.String(), strings.Contains(log.String(), "repository=r first_forwarded=5\n"), true)
 }
 
-// The target has no worker, so it still knows the id when the source has forgotten it.
+// The source forgets the packet id after the dedup window. The target still remembers the id, because no worker settles its packet.
 func TestEachPacketWithARepeatedIDIsForwarded(t *testing.T) {
 	for _, unordered := range []bool{false, true} {
 		testkit.Bubble(t, func(t *testing.T) {

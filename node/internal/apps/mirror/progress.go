@@ -24,7 +24,7 @@ type progress struct {
 	lastForwarded uint64
 }
 
-// watch prints until ctx ends.
+// watch prints the mirror's progress until ctx ends.
 func (p *progress) watch(ctx context.Context) {
 	for p.report(ctx); cadence.Sleep(ctx, command.ProgressInterval); {
 		p.report(ctx)

@@ -10,10 +10,10 @@ import (
 // reasonSuffix ends the name of the file that says why a packet was set aside.
 const reasonSuffix = ".reason"
 
-// setAside takes a packet out of the queue. A power failure may undo the move; the node then refuses the packet again.
+// setAside moves a refused packet out of the queue. If a power failure undoes the move, the packet is only sent and refused again.
 func (o *Outbox) setAside(number int64, reason string) error {
 	path := o.packetPath(asideDir, number)
-	_ = o.replace(path+reasonSuffix, []byte(reason+"\n"), o.permissions(0o6), true) // a full disk must not stop the queue
+	_ = o.replace(path+reasonSuffix, []byte(reason+"\n"), o.permissions(0o6), true) // ignore errors, so that a full disk does not block the queue
 	return os.Rename(o.packetPath(waitingDir, number), path)
 }
 
@@ -23,8 +23,8 @@ func (o *Outbox) HasSetAside() bool {
 	return found
 }
 
-// Retry moves packets that were set aside to the end of the queue, oldest first. Without numbers it takes all. It
-// returns how many it has moved.
+// Retry moves the given set-aside packets to the end of the queue, oldest first. An empty list selects all set-aside
+// packets. Retry returns the number of packets moved.
 func (o *Outbox) Retry(numbers []int64) (int, error) {
 	n, err := o.takeAside(numbers, func(l *ledger, e entry) error {
 		err := os.Rename(o.packetPath(asideDir, e.number), o.packetPath(waitingDir, l.Last+1))
@@ -36,7 +36,7 @@ func (o *Outbox) Retry(numbers []int64) (int, error) {
 	return n, errors.Join(err, o.syncNumbers())
 }
 
-// Drop deletes packets that were set aside. Without numbers it takes all. It returns how many it has deleted.
+// Drop deletes the given set-aside packets, or all of them if the list is empty. It returns the number of packets deleted.
 func (o *Outbox) Drop(numbers []int64) (int, error) {
 	return o.takeAside(numbers, func(l *ledger, e entry) error {
 		err := os.Remove(o.packetPath(asideDir, e.number))
@@ -57,7 +57,7 @@ func (o *Outbox) takeAside(numbers []int64, take func(*ledger, entry) error) (in
 		if _, err := o.update(func(l *ledger) error { return take(l, e) }); err != nil {
 			return i, fmt.Errorf("packet %d: %w", e.number, err)
 		}
-		_ = os.Remove(o.packetPath(asideDir, e.number) + reasonSuffix) // it may be missing
+		_ = os.Remove(o.packetPath(asideDir, e.number) + reasonSuffix) // the reason file may not exist
 	}
 	return len(chosen), nil
 }

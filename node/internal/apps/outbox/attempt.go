@@ -32,10 +32,10 @@ type verdict int
 
 const (
 	accepted    verdict = iota // the node has the packet
-	vanished                   // somebody has deleted the file
+	vanished                   // the packet's file was deleted
 	refused                    // the packet can never be accepted
-	deferred                   // its repository must wait
-	undecided                  // its repository must wait, and another node may do better
+	deferred                   // the packet's repository must wait before a retry
+	undecided                  // like deferred, but a retry on another node may succeed
 	unreachable                // no node answers
 	denied                     // the destination's settings are wrong, so all packets must wait
 )
@@ -87,7 +87,7 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, repo string
 	return result
 }
 
-// checkSupport returns accepted if the packet may be sent. An older node would accept it, and ignore those fields.
+// checkSupport returns accepted if all nodes support the packet's options. An older node would silently ignore Unordered and IdByContent.
 func (s *sender) checkSupport(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket) outcome {
 	if !packet.GetUnordered() && !packet.GetIdByContent() || s.supported.Load() {
 		return outcome{verdict: accepted}
@@ -107,7 +107,7 @@ func publish(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.Co
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	resp, err := waystationv1.NewWaystationClient(conn).Publish(ctx, &waystationv1.PublishRequest{Packet: packet})
-	// Set a withdrawn packet aside, because no user sees the receipt. An erased packet is deleted, because it must not stay on this disk.
+	// If the receipt says "withdrawn", set the packet aside so that the user notices. An erased packet is deleted instead, because no copy may remain.
 	if why := resp.GetReceipt().GetWithdrawn(); why != "" && !strings.HasPrefix(why, "erased") {
 		return outcome{verdict: refused, reason: why}
 	}

@@ -22,7 +22,7 @@ type Destination struct {
 	TLSClientKey  string `json:"tls_client_key,omitempty"`
 }
 
-// String names the cluster, the namespace and where the key is.
+// String describes the cluster, the namespace and the key's source.
 func (d Destination) String() string {
 	text := cmp.Or(d.Addr, "the node on this machine")
 	if d.Namespace != "" {
@@ -63,7 +63,7 @@ func (s Settings) Conflict(sender Destination) string {
 	return ""
 }
 
-// effectiveNamespace is empty if the key decides.
+// effectiveNamespace returns the namespace that receives the packets, or "" if the key determines the namespace.
 func (d Destination) effectiveNamespace() string {
 	if d.KeyFile == "" && d.Key == "" {
 		return cmp.Or(d.Namespace, namespace.DefaultName)

@@ -21,8 +21,8 @@ type Failure struct {
 	File    string    `json:"file"`
 }
 
-// NoteFailure records that a packet could not be stored in dir. If dir is not a usable outbox, the note goes to
-// where HomelessFailure finds it.
+// NoteFailure records that a packet could not be stored in dir. If dir is not a usable outbox, the failure is recorded
+// in a per-user file, which HomelessFailure reads.
 func NoteFailure(dir string, failure error) {
 	text := []byte(excerpt.Of(apikey.Redact(failure.Error()), maxFailureBytes-1) + "\n")
 	if dir != "" {
@@ -31,7 +31,7 @@ func NoteFailure(dir string, failure error) {
 		}
 	}
 	if home, err := homeDir(); err == nil && os.MkdirAll(home, 0o700) == nil {
-		_ = os.WriteFile(filepath.Join(home, failureFile), text, 0o600) // the caller must not print errors
+		_ = os.WriteFile(filepath.Join(home, failureFile), text, 0o600) // ignore errors, because a silent hook cannot report them
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/atomicfile"
 )
 
-// The names in an outbox's folder.
+// The names of the files and subfolders in an outbox.
 const (
 	settingsFile = "outbox.json"
 	ledgerFile   = "ledger"
@@ -29,14 +29,14 @@ const (
 // ErrNoOutbox means that a folder does not exist or is not an outbox.
 var ErrNoOutbox = errors.New("there is no outbox")
 
-// Outbox is one folder. It keeps no file open, and is safe for concurrent use.
+// Outbox is a folder of packets that wait to be sent. It keeps no file open, and is safe for concurrent use.
 type Outbox struct {
 	// Dir is the folder's absolute path.
 	Dir string
-	// Settings are those that the folder had when it was opened.
+	// Settings are the outbox's settings at the time when it was opened.
 	Settings Settings
 
-	mode fs.FileMode // of the folder
+	mode fs.FileMode // the folder's mode
 }
 
 // Open opens an existing outbox, or returns ErrNoOutbox.
@@ -48,7 +48,7 @@ func Open(dir string) (*Outbox, error) {
 	if o.Settings, err = o.readSettings(); err != nil {
 		return nil, err
 	}
-	return o, o.complete() // a copy may lack the empty folders
+	return o, o.complete() // a copied outbox may lack its empty subfolders
 }
 
 // Configure edits the settings with the given function, and writes them durably. If there is no outbox yet, Configure
@@ -100,7 +100,7 @@ func makeFolder(dir string) error {
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	_ = atomicfile.SyncDir(filepath.Dir(dir)) // a parent need not be readable
+	_ = atomicfile.SyncDir(filepath.Dir(dir)) // ignore errors, because the parent folder may not be readable
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (o *Outbox) mkdir(name string) error {
 	} else if err != nil {
 		return err
 	}
-	_ = os.Chmod(o.path(name), o.permissions(0o7)|o.mode&fs.ModeSetgid) // some file systems have no modes
+	_ = os.Chmod(o.path(name), o.permissions(0o7)|o.mode&fs.ModeSetgid) // ignore errors, because some file systems do not support modes
 	return atomicfile.SyncDir(o.Dir)
 }
 
@@ -171,8 +171,8 @@ func (o *Outbox) permissions(rights fs.FileMode) fs.FileMode {
 	return mode
 }
 
-// shared reports whether the folder is meant for several users. Being writable for the group is not enough: that
-// is the default where each user has a group of their own.
+// shared reports whether the folder is meant for several users. Group write permission alone does not prove this,
+// because it is the default on systems that give each user a private group.
 func (o *Outbox) shared() bool {
 	return o.mode&fs.ModeSetgid != 0 && o.mode&0o020 != 0
 }
@@ -182,7 +182,7 @@ func (o *Outbox) staging(mode fs.FileMode, durable bool) atomicfile.Options {
 	return atomicfile.Options{Mode: mode, IgnoreUmask: true, Temp: o.path(incomingDir, rand.Text()), Exclusive: true, NoSync: !durable}
 }
 
-// replace gives the file at path new content, atomically.
+// replace overwrites a file atomically.
 func (o *Outbox) replace(path string, data []byte, mode fs.FileMode, durable bool) error {
 	return atomicfile.Write(path, atomicfile.Bytes(data), o.staging(mode, durable))
 }

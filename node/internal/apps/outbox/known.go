@@ -14,7 +14,7 @@ func homeDir() (string, error) {
 	return filepath.Join(cache, "waystation", "outbox"), err
 }
 
-// knownDir returns the folder that has a file with the path of each outbox of this user.
+// knownDir returns the folder that lists this user's outboxes. Each file in the folder contains the path of one outbox.
 func knownDir() (string, error) {
 	home, err := homeDir()
 	return filepath.Join(home, "known"), err
@@ -57,7 +57,7 @@ func (o *Outbox) AddGitDir(gitDir string) error {
 
 // GitDirs returns the folders that AddGitDir has recorded, sorted. Some may no longer use this outbox.
 func (o *Outbox) GitDirs() (dirs []string) {
-	files, _ := os.ReadDir(o.path(gitDirsDir)) // most outboxes have none
+	files, _ := os.ReadDir(o.path(gitDirsDir)) // most outboxes do not have this folder
 	for _, f := range files {
 		if dir, err := os.ReadFile(o.path(gitDirsDir, f.Name())); err == nil {
 			dirs = append(dirs, string(dir))
@@ -84,7 +84,7 @@ func readKnown(dir string) (folders, stale []string) {
 	for _, f := range files {
 		path := filepath.Join(dir, f.Name())
 		folder, _ := os.ReadFile(path)
-		if len(folder) == 0 { // it is being written
+		if len(folder) == 0 { // another process is still writing the file
 			continue
 		}
 		if _, err := os.Stat(filepath.Join(string(folder), settingsFile)); os.IsNotExist(err) {

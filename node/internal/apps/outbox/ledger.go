@@ -15,11 +15,11 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/filelock"
 )
 
-// ledger is the small file that all processes of an outbox read and write under its lock. With it, storing never
-// lists a folder. It is stored as a checksum and these fields, little-endian.
+// ledger is a small file of counters that an outbox's processes share under a file lock. It lets Store add packets
+// without listing a folder. The file contains a checksum and these fields, in little-endian order.
 type ledger struct {
 	Last int64 // the newest packet's number
-	// Used counts the packets that wait or were set aside. It can be wrong after a crash, until recount.
+	// Used counts the waiting and set-aside packets. After a crash it can be wrong until recount corrects it.
 	Used usage
 	// Wakes and Stops count the requests to the sending process. Unlike signals, they work between users.
 	Wakes, Stops int64
@@ -92,7 +92,7 @@ func (o *Outbox) rebuildLedger() (ledger, error) {
 	return ledger{Last: max(lastNumber(waiting), lastNumber(aside)), Used: usageOf(slices.Concat(waiting, aside))}, err
 }
 
-// adoptOrphans counts the packets of a process that died between renaming them and writing the ledger.
+// adoptOrphans adds packets that are missing from the ledger because a process died after queueing their files.
 func (o *Outbox) adoptOrphans(l *ledger) {
 	for {
 		info, err := os.Lstat(o.packetPath(waitingDir, l.Last+1))
@@ -112,17 +112,17 @@ func (o *Outbox) recountIfEmpty(l *ledger) {
 	}
 }
 
-// syncNumbers makes the waiting packets' names and the ledger durable. With an old ledger, a packet that is stored
-// after a power failure could get a lower number than one that waits.
+// syncNumbers makes the waiting packets' file names and the ledger durable. If a power failure restored an old ledger,
+// a new packet could get a lower number than a waiting packet.
 func (o *Outbox) syncNumbers() error {
-	var both errgroup.Group // a journaling file system then commits once
+	var both errgroup.Group // sync concurrently, so that a journaling file system needs only one commit
 	both.Go(func() error { return atomicfile.SyncDir(o.path(waitingDir)) })
 	both.Go(func() error { return syncFile(o.path(ledgerFile)) })
 	return both.Wait()
 }
 
-// recount corrects the ledger from the folders, and returns it with the waiting packets up to its Last. It does not
-// hold the lock while it lists. Only the holder of the sender's lock may call it, so that no packet leaves meanwhile.
+// recount corrects the ledger by listing the folders, without holding the ledger's lock during the listing. It returns the
+// ledger and the waiting packets up to ledger.Last. The caller must hold the sender's lock, so that no packet is sent meanwhile.
 func (o *Outbox) recount() (ledger, []entry, error) {
 	for {
 		before, err := o.update(func(*ledger) error { return nil })

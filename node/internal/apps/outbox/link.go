@@ -15,7 +15,7 @@ import (
 // returns a *command.UnreachableError.
 type Dial func(context.Context, Destination) (*grpc.ClientConn, error)
 
-// The back-off doubles from minBackoff. A wrong key is tried more rarely, because the node audits each refusal.
+// The back-off starts at minBackoff and doubles. A refused key is retried less often, because the node writes each refusal to its audit log.
 const (
 	minBackoff       = 50 * time.Millisecond
 	maxBackoff       = 5 * time.Second
@@ -31,20 +31,20 @@ func (o outcome) backoff(failures int) time.Duration {
 	return max(cadence.Backoff{Min: minBackoff, Max: most}.Doubled(failures), min(o.retryAfter, maxDeniedBackoff))
 }
 
-// link is one connection. After it was replaced, it stays open until its calls have ended.
+// link is a reference-counted connection. A replaced link stays open until its calls have ended.
 type link struct {
 	conn  *grpc.ClientConn
 	since time.Time
-	users int // the calls, and the sender while this is its current link
+	users int // one reference for each running call, plus one while this is the sender's current link
 }
 
 func (l *link) release() {
 	if l.users--; l.users == 0 {
-		_ = l.conn.Close() // no call is left
+		_ = l.conn.Close() // no call uses the connection any more
 	}
 }
 
-// connect starts to dial, unless there is a link or the back-off lasts.
+// connect starts dialing in the background, unless the sender is connected, already dialing, or in a back-off.
 func (s *sender) connect(ctx context.Context) {
 	if s.link != nil || s.dialing || time.Now().Before(s.dialAt) {
 		return
@@ -57,7 +57,7 @@ func (s *sender) connect(ctx context.Context) {
 			switch {
 			case err == nil:
 				s.link = &link{conn: conn, since: time.Now(), users: 1}
-			case ctx.Err() != nil: // the sender is ending, so the error is not the destination's
+			case ctx.Err() != nil: // ignore the error, because the sender's shutdown caused it
 			case errors.As(err, new(*command.UnreachableError)):
 				s.holdAll(outcome{verdict: unreachable, reason: err.Error()})
 			default:

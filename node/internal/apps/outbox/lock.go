@@ -15,7 +15,7 @@ const lockPatience = 20 * time.Second
 
 var errLocked = errors.New("is locked")
 
-// awaitLock calls try until it reports success.
+// awaitLock repeats an attempt to lock a file until the attempt succeeds or lockPatience has passed.
 func awaitLock(f *os.File, try func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lockPatience)
 	defer cancel()
@@ -27,8 +27,8 @@ func awaitLock(f *os.File, try func() (bool, error)) error {
 	return nil
 }
 
-// claim takes the sender's lock. It returns nil if another sender has it. The system frees the lock when its
-// process dies.
+// claim acquires the sender's lock. It returns nil if another sender holds the lock. The operating system releases the
+// lock if the process dies.
 func (o *Outbox) claim() (*os.File, error) {
 	f, err := os.OpenFile(o.path(lockFile), os.O_RDWR, 0)
 	if err != nil {
@@ -49,10 +49,10 @@ func (o *Outbox) claim() (*os.File, error) {
 
 func release(lock *os.File) {
 	filelock.Unlock(lock)
-	_ = lock.Close() // nothing was written
+	_ = lock.Close() // the error is irrelevant, because the file is never written
 }
 
-// hasSender probes the sender's lock. It takes a shared lock, so that nobody mistakes a probe for a sender.
+// hasSender reports whether a sender holds the lock. It tests with a shared lock, so that other processes do not mistake the test for a sender.
 func hasSender(lock *os.File) (bool, error) {
 	free, err := filelock.TryShared(lock)
 	if free {

@@ -87,7 +87,7 @@ func (n *fakeNode) stored(repo string) (list []*waystationv1.CodePacket) {
 	return list
 }
 
-// contents returns the contents of a repository's packets, or of all for "".
+// contents returns the contents of a repository's packets. An empty name selects all repositories.
 func (n *fakeNode) contents(repo string) (list []string) {
 	for _, p := range n.stored(repo) {
 		list = append(list, string(p.GetContent()))

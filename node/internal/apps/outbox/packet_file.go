@@ -31,28 +31,28 @@ const (
 
 var errDamaged = errors.New("the file is damaged: drop it, and send the packet again from its source")
 
-// ifTooLargeField is the number of a field after those of the CodePacket. It is never sent. Its value is a
-// CodePacket that has only Packet.IfTooLarge, as its metadata.
+// ifTooLargeField is the number of an extra protobuf field that follows the CodePacket in a packet's file. The field is
+// never sent. Its value is a second CodePacket, whose metadata store Packet.IfTooLarge.
 const ifTooLargeField = 1000
 
 // Packet is a packet to store.
 type Packet struct {
 	client.Packet
-	// IfTooLarge, unless empty, keeps the packet from being set aside if the node refuses its content's size. It is
-	// then sent without content, and with these pairs merged into its metadata.
+	// IfTooLarge is extra metadata for the case that the node refuses the content as too large. If IfTooLarge is not
+	// empty, the packet is then resent with these metadata and without content, instead of being set aside.
 	IfTooLarge map[string]string
 	// Producer replaces the random producer name, for a caller that may store an ordered packet again after a crash.
 	// No other packet may ever have the same name.
 	Producer string
 }
 
-// CheckPacket returns the reason why no node would accept p, or nil.
+// CheckPacket returns an error if p is invalid, so that every node would refuse it.
 func CheckPacket(p client.Packet) error {
 	_, err := encode(Packet{Packet: p})
 	return err
 }
 
-// encode checks p, and returns its file.
+// encode validates p, and returns the content of its file.
 func encode(p Packet) ([]byte, error) {
 	limits := wire.DefaultLimits()
 	if _, err := reponame.Canonical(p.RepoID); err != nil {
@@ -127,9 +127,9 @@ func peekRepo(path string) string {
 	return composed(name)
 }
 
-// composed returns the spelling under which a node stores a repository, so that all spellings keep one order.
+// composed returns the canonical Unicode form of a repository's name, so that all spellings of the name share one queue.
 func composed(repo string) string {
-	name, _ := reponame.Canonical(repo) // encode has checked the name of an intact packet
+	name, _ := reponame.Canonical(repo) // encode validated the name when the packet was stored
 	return name
 }
 
@@ -148,7 +148,7 @@ type entry struct {
 	stored       time.Time
 }
 
-// nameDigits is the length of a file's name, which makes `ls` show the packets in order.
+// nameDigits is the length of a packet's file name. Names are padded with zeros, so that `ls` lists the packets in order.
 const nameDigits = 16
 
 func (o *Outbox) packetPath(dir string, number int64) string {
@@ -164,7 +164,7 @@ func numberOf(name string) int64 {
 	return int64(number)
 }
 
-// stat returns false if the packet is not in dir.
+// stat returns a packet's entry, and reports whether the packet exists in dir.
 func (o *Outbox) stat(dir string, number int64) (entry, bool, error) {
 	info, err := os.Lstat(o.packetPath(dir, number))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -206,7 +206,7 @@ func lastNumber(files []entry) int64 {
 	return files[len(files)-1].number
 }
 
-// hasPackets reads only as much of dir as it must.
+// hasPackets reports whether dir contains a packet. It stops reading at the first packet.
 func (o *Outbox) hasPackets(dir string) (bool, error) {
 	f, err := os.Open(o.path(dir))
 	if err != nil {

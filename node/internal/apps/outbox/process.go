@@ -14,7 +14,7 @@ import (
 const (
 	// linger is how long the background process waits for another packet before it ends.
 	linger = 3 * time.Second
-	// pollInterval is how often a process looks for the changes that others have made.
+	// pollInterval is how often a process checks the outbox for changes by other processes.
 	pollInterval = 25 * time.Millisecond
 )
 
@@ -28,7 +28,7 @@ func (o *Outbox) Start(cmd *exec.Cmd) error {
 	if lock == nil {
 		return err
 	}
-	defer lock.Close() // without unlocking: the new process shares the lock
+	defer lock.Close() // do not unlock, because the new process shares the lock
 	detach(cmd, lock)
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the sending process: %w", err)
@@ -36,8 +36,8 @@ func (o *Outbox) Start(cmd *exec.Cmd) error {
 	return cmd.Process.Release()
 }
 
-// Serve is the work of the process that Start has started. It returns when no packet has waited for a few seconds,
-// or at once if another process sends. It fails if ctx ends, Stop is called, or the folder is deleted.
+// Serve sends packets in the background process that Start launches. It returns once the queue has been empty for a few
+// seconds, or immediately if another process is sending. It fails if ctx ends, Stop is called, or the folder is deleted.
 func (o *Outbox) Serve(ctx context.Context, dial Dial) error {
 	return o.send(ctx, o.inheritedLock(), dial, linger)
 }
@@ -65,7 +65,7 @@ func (o *Outbox) Flush(ctx context.Context, dial Dial) error {
 func (o *Outbox) send(ctx context.Context, lock *os.File, dial Dial, linger time.Duration) (err error) {
 	for {
 		if lock == nil {
-			// Start does nothing while the lock is taken, so look for new packets after each release.
+			// Check for new packets after each release of the lock, because Start launches no sender while the lock is held.
 			if waits, err := o.hasPackets(waitingDir); !waits {
 				return err
 			}
@@ -83,7 +83,7 @@ func (o *Outbox) send(ctx context.Context, lock *os.File, dial Dial, linger time
 	}
 }
 
-// Stop ends the sending process, and waits until it has freed its lock. The packets stay.
+// Stop ends the sending process, and waits until the process has released its lock. Waiting packets remain in the outbox.
 func (o *Outbox) Stop(ctx context.Context) error {
 	for {
 		if sending, err := o.sending(); !sending || err != nil {

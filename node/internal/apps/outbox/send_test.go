@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/outbox"
 )
 
-// Each sender flushes after each packet, so the sender's lock changes hands all the time.
+// Each sender flushes after each packet, so that the senders constantly compete for the lock.
 func TestManySendersKeepTheirOrderThroughFailures(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -147,7 +147,7 @@ func TestPacketsWaitWhileTheSettingsAreAtFault(t *testing.T) {
 	}
 }
 
-// An older node would accept these packets, and ignore their fields.
+// The outbox must delay these packets, because an older node would accept them but ignore their new fields.
 func TestNewFieldsWaitUntilAllNodesKnowThem(t *testing.T) {
 	for name, p := range map[string]client.Packet{"unordered": {RepoID: "r", Unordered: true}, "id by content": {RepoID: "r", IDByContent: true}} {
 		t.Run(name, func(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 const (
 	maxCalls     = 64
 	maxCallBytes = 64 << 20
-	// maxReasons limits the repositories in the report.
+	// maxReasons limits the number of repositories for which the report stores a reason.
 	maxReasons = 100
-	// nodePatience is how long a sender stays with a node that leaves a packet undecided. The node may be cut off from its cluster.
+	// nodePatience is how long a sender retries an undecided packet on the same node. It then reconnects, because the node may be isolated.
 	nodePatience = 5 * time.Second
 	// idlePollInterval replaces pollInterval while no node answers, to save a laptop's battery during a long outage.
 	idlePollInterval = 250 * time.Millisecond
@@ -35,7 +35,7 @@ var (
 type queue struct {
 	repo     string
 	packets  []entry
-	failures int // in a row
+	failures int // number of consecutive failed attempts
 	retryAt  time.Time
 }
 
@@ -48,8 +48,8 @@ type sender struct {
 	linger      time.Duration
 	destination Destination
 
-	seen    ledger // as of the last poll
-	removed usage  // since the last poll
+	seen    ledger // the ledger at the last poll
+	removed usage  // the packets removed since the last poll
 	queues  map[string]*queue
 	ready   []*queue
 	delayed []*queue
@@ -59,11 +59,11 @@ type sender struct {
 	dialAt   time.Time
 	failures int // consecutive failures of the whole destination
 
-	supported atomic.Bool // all nodes have wire.LevelCostly; the calls read and set it
+	supported atomic.Bool // all nodes support wire.LevelCostly; atomic because background calls use it
 
 	results  chan func()
-	running  int   // dials and calls
-	inFlight usage // calls
+	running  int   // number of running dials and calls
+	inFlight usage // number and size of the packets being sent
 
 	report  report
 	written []byte // the last content written to the report file
@@ -76,7 +76,7 @@ func newSender(o *Outbox, lock *os.File, dial Dial, linger time.Duration) *sende
 	}
 }
 
-// run sends until no packet has waited for s.linger. It returns errRestart if a new sender must take over.
+// run sends packets until the queue has been empty for s.linger. It returns errRestart if a new sender must take over.
 func (s *sender) run(ctx context.Context) error {
 	if err := s.load(); err != nil {
 		return err
@@ -113,7 +113,7 @@ func (s *sender) load() error {
 	if err != nil {
 		return err
 	}
-	settings, err := s.outbox.readSettings() // after the packets, as in poll
+	settings, err := s.outbox.readSettings() // read after listing the packets, so that a new packet never goes to an old address
 	s.seen, s.destination = seen, settings.Destination
 	for _, e := range waiting {
 		s.enqueue(e)
@@ -167,7 +167,7 @@ func (s *sender) poll() error {
 // publishState writes the report if it has changed, and subtracts the removed packets from the ledger's usage.
 func (s *sender) publishState() (ledger, error) {
 	if data, err := json.Marshal(s.report); err == nil && !bytes.Equal(data, s.written) {
-		if s.outbox.replace(s.outbox.path(reportFile), data, s.outbox.permissions(0o6), false) == nil { // a full disk must not stop the queue
+		if s.outbox.replace(s.outbox.path(reportFile), data, s.outbox.permissions(0o6), false) == nil { // ignore errors, so that a full disk does not block sending
 			s.written = data
 		}
 	}
@@ -267,13 +267,13 @@ func (s *sender) hold(q *queue, l *link, result outcome) {
 	}
 }
 
-// finish ends the calls. Their packets stay, and the next sender resends them.
+// finish cancels the running calls. Their packets remain in the outbox, and the next sender resends them.
 func (s *sender) finish(cancel context.CancelFunc) {
 	for cancel(); s.running > 0; {
 		(<-s.results)()
 	}
 	s.disconnect()
 	if s.outbox.ownsLock(s.lock) {
-		_, _ = s.publishState() // the next sender recounts
+		_, _ = s.publishState() // if this fails, the next sender corrects the ledger
 	}
 }

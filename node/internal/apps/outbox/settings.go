@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/size"
 )
 
-// formatVersion is the version of the whole folder.
+// formatVersion is the version of the outbox's on-disk format.
 const formatVersion = 1
 
 // The limits of a new outbox.
@@ -24,8 +24,8 @@ const (
 type Settings struct {
 	Version int `json:"version"`
 	Destination
-	// Inherited means that a sender inherits the destination settings that it omits. It is false if the first sender
-	// created the settings implicitly. A sender that names no namespace then means the default namespace.
+	// Inherited is true if a sender may omit destination settings, and then gets the outbox's settings. It is false if the
+	// first sender created the outbox implicitly. In that case, an omitted namespace means the default namespace.
 	Inherited bool `json:"inherited"`
 	// MaxPackets and MaxBytes limit the packets that wait or were set aside.
 	MaxPackets int64 `json:"max_packets"`
@@ -50,7 +50,7 @@ func (o *Outbox) readSettings() (s Settings, err error) {
 	return s, nil
 }
 
-// changeSettings needs the ledger's lock.
+// changeSettings edits and saves the settings. The caller must hold the ledger's lock.
 func (o *Outbox) changeSettings(change func(s *Settings, created bool) error) error {
 	old, err := o.readSettings()
 	created := errors.Is(err, ErrNoOutbox)

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// Status is what an outbox holds, and why. Its JSON form is the output of `outbox`.
+// Status describes an outbox's packets and the reasons why they are unsent. Its JSON form is the output of `outbox`.
 type Status struct {
 	Dir       string `json:"dir"`
 	Addr      string `json:"addr"`
 	Namespace string `json:"namespace"`
-	// Waiting and WaitingBytes are the number and the files' size of the packets that wait.
+	// Waiting is the number of waiting packets, and WaitingBytes is the total size of their files.
 	Waiting      int64 `json:"waiting"`
 	WaitingBytes int64 `json:"waiting_bytes"`
 	MaxPackets   int64 `json:"max_packets"`
 	MaxBytes     int64 `json:"max_bytes"`
 	// Sending is true while a process has the sender's lock.
 	Sending bool `json:"sending"`
-	// Problem is why all packets wait, as of the last attempt. Unreachable is set if no node has answered.
+	// Problem is the last attempt's error if that error blocks all packets. Unreachable is set if no node has answered.
 	Problem     string `json:"problem,omitempty"`
 	Unreachable bool   `json:"unreachable,omitempty"`
-	// LastFailure is the last error of a silent sender, or nil.
+	// LastFailure is the last error of a sender that cannot print errors, such as an agent's hook. It may be nil.
 	LastFailure *Failure `json:"last_failure,omitempty"`
 	// Repos has the repositories with waiting packets, and SetAside the packets that were refused. The oldest is first.
 	Repos    []*RepoStatus `json:"repos"`
@@ -54,7 +54,7 @@ type report struct {
 	Repos       map[string]string `json:"repos,omitempty"`
 }
 
-// Status reads the start of every packet's file. It does not hold up storing or sending.
+// Status returns the outbox's current state. It reads the start of every packet's file, but does not block storing or sending.
 func (o *Outbox) Status() (*Status, error) {
 	waiting, aside, err := o.listAll()
 	if err != nil {
@@ -67,7 +67,7 @@ func (o *Outbox) Status() (*Status, error) {
 	o.describeWaiting(s, waiting)
 	for _, e := range aside {
 		path := o.packetPath(asideDir, e.number)
-		reason, _ := os.ReadFile(path + reasonSuffix) // see setAside
+		reason, _ := os.ReadFile(path + reasonSuffix) // the file may be missing, for example if the disk was full
 		s.SetAside = append(s.SetAside, AsidePacket{e.number, peekRepo(path), e.stored, cmp.Or(strings.TrimSpace(string(reason)), "unknown")})
 	}
 	s.Sending, err = o.sending()

@@ -16,17 +16,17 @@ import (
 // ErrFull means that packets would exceed an outbox's limits.
 var ErrFull = errors.New("is full")
 
-// parallelWrites is how many files of one Store are synced at once, so that they share the disk's flushes.
+// parallelWrites is how many files a call of Store syncs concurrently, so that one disk flush can cover several files.
 const parallelWrites = 16
 
-// Store adds the packets durably and in order, and returns the first one's number. The others follow without a gap.
-// If a packet is invalid, the sequence yields an error or the outbox is full, it adds none. It uses no network, and
-// its time does not depend on how many packets wait.
+// Store adds the packets durably and in order, with consecutive numbers, and returns the first number. It adds no
+// packet if any packet is invalid, the iterator yields an error, or the outbox is full. Store does not use the network,
+// and its duration does not depend on the number of waiting packets.
 func (o *Outbox) Store(packets iter.Seq2[Packet, error]) (first int64, _ error) {
 	staged, total, err := o.stageAll(packets)
 	defer func() {
 		for _, path := range staged {
-			_ = os.Remove(path) // removeAbandoned is the fallback
+			_ = os.Remove(path) // if this fails, removeAbandoned deletes the file later
 		}
 	}()
 	if err != nil {
@@ -55,7 +55,7 @@ func (o *Outbox) Store(packets iter.Seq2[Packet, error]) (first int64, _ error) 
 	return first, nil
 }
 
-// stageAll writes each packet to a file without a number, and returns the paths, also after an error.
+// stageAll writes each packet to a temporary file. It returns the paths even after an error, so that the caller can remove the files.
 func (o *Outbox) stageAll(packets iter.Seq2[Packet, error]) (staged []string, total usage, _ error) {
 	var writes errgroup.Group
 	writes.SetLimit(parallelWrites)
@@ -91,7 +91,7 @@ func (o *Outbox) checkRoom(used, more usage) error {
 		o.Dir, ErrFull, o.Settings.MaxPackets, size.Format(o.Settings.MaxBytes))
 }
 
-// number moves all files into the queue, or none. It needs the ledger's lock.
+// number moves the staged files into the queue under consecutive numbers, and rolls back on error. The caller must hold the ledger's lock.
 func (o *Outbox) number(staged []string, first int64) error {
 	for i, path := range staged {
 		if err := os.Rename(path, o.packetPath(waitingDir, first+int64(i))); err != nil {
@@ -108,7 +108,7 @@ func (o *Outbox) number(staged []string, first int64) error {
 const abandonedAfter = 24 * time.Hour
 
 func (o *Outbox) removeAbandoned() {
-	files, _ := os.ReadDir(o.path(incomingDir)) // the next sender tries again
+	files, _ := os.ReadDir(o.path(incomingDir)) // after an error, the next sender repeats the cleanup
 	for _, f := range files {
 		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
 			_ = os.Remove(o.path(incomingDir, f.Name()))

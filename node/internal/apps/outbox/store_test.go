@@ -29,7 +29,7 @@ func TestAFullOutboxStoresAllOrNothing(t *testing.T) {
 
 	store(t, o, "r", numbers(3)...)
 	testkit.NoError(t, os.RemoveAll(filepath.Join(o.Dir, "waiting")))
-	store(t, testkit.Must(outbox.Open(o.Dir)), "r", numbers(3)...) // deleting the files has made room too
+	store(t, testkit.Must(outbox.Open(o.Dir)), "r", numbers(3)...) // packets that were deleted by hand no longer count against the limit
 }
 
 func TestPacketsThatNoNodeAcceptsAreRefusedAtOnce(t *testing.T) {
@@ -98,7 +98,7 @@ func TestOrderSurvivesAWrongLedger(t *testing.T) {
 			store(t, o, "r", "1", "2")
 			testkit.NoError(t, spoil(ledger, old))
 			store(t, testkit.Must(outbox.Open(o.Dir)), "r", "3")
-			testkit.NoError(t, os.Rename(waitingFile(o, 4), waitingFile(o, 9))) // as in a copy that was made while packets left
+			testkit.NoError(t, os.Rename(waitingFile(o, 4), waitingFile(o, 9))) // create a gap in the numbers, as copying an active outbox can
 			flush(t, o)
 			testkit.Equal(t, "sent", n.contents("r"), numbers(4))
 		})
@@ -162,7 +162,7 @@ func BenchmarkStore(b *testing.B) {
 				testkit.NoError(b, os.WriteFile(waitingFile(o, i+1), nil, 0o600))
 			}
 			content := strings.Repeat("x", 1024)
-			store(b, o, "r", content) // counts the files
+			store(b, o, "r", content) // the first Store counts the existing files, so keep it out of the measurement
 			for b.Loop() {
 				store(b, testkit.Must(outbox.Open(o.Dir)), "r", content)
 			}

@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// lockDescriptor is where a process finds the first of exec.Cmd.ExtraFiles.
+// lockDescriptor is the file descriptor under which a child process receives exec.Cmd.ExtraFiles[0].
 const lockDescriptor = 3
 
 // detach runs cmd in its own session, and passes it the sender's lock. The lock stays held during the handover, so

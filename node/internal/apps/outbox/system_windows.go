@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/filelock"
 )
 
-// detach separates cmd from the console. A lock cannot be passed on here, so the new process takes it itself.
+// detach separates cmd from the console. On Windows a child cannot inherit a lock, so the new process must acquire the lock itself.
 func detach(cmd *exec.Cmd, lock *os.File) {
 	filelock.Unlock(lock)
 	cmd.Dir, cmd.SysProcAttr = os.TempDir(), &syscall.SysProcAttr{CreationFlags: windows.DETACHED_PROCESS | windows.CREATE_NEW_PROCESS_GROUP}

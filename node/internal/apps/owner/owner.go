@@ -18,7 +18,7 @@ func Become(path string) (changed bool, _ error) {
 	}
 	home, groups := "/", []int{gid} // in a container, the owner may have no account
 	if account, err := user.LookupId(strconv.Itoa(uid)); err == nil {
-		ids, _ := account.GroupIds() // the primary group remains
+		ids, _ := account.GroupIds() // after an error, only the primary group is used
 		home, groups = account.HomeDir, nil
 		for _, text := range append([]string{account.Gid}, ids...) {
 			if id, err := strconv.Atoi(text); err == nil {
@@ -30,12 +30,12 @@ func Become(path string) (changed bool, _ error) {
 		return false, fmt.Errorf("act as %s, who owns %s: %w: run the command as that user", Name(path), path, err)
 	}
 	for _, name := range []string{"XDG_CACHE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"} {
-		_ = os.Unsetenv(name) // the names are valid
+		_ = os.Unsetenv(name) // cannot fail for a valid name
 	}
 	return true, os.Setenv("HOME", home)
 }
 
-// Name returns the name of the user who owns path, or else the number.
+// Name returns the user name of a file's owner, or the numeric user id if the name is unknown.
 func Name(path string) string {
 	uid, _, _ := stat(path)
 	if account, err := user.LookupId(strconv.Itoa(uid)); err == nil {

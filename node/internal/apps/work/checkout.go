@@ -51,7 +51,7 @@ func (o *checkoutOptions) open(ctx context.Context) (_ *checkout.Cache, err erro
 		return nil, nil
 	}
 	for _, path := range []*string{&o.from, &o.cacheDir} {
-		if strings.HasPrefix(*path, "~") { // no shell expands it inside quotes, or after =
+		if strings.HasPrefix(*path, "~") { // shells do not expand ~ inside quotes or after =
 			if err := command.ExpandPaths("work", path); err != nil {
 				return nil, err
 			}
@@ -77,8 +77,8 @@ func (o *checkoutOptions) open(ctx context.Context) (_ *checkout.Cache, err erro
 	return cache, nil
 }
 
-// program checks the command's name, and returns the name to run it by. A relative path means the same file with
-// and without --checkout, so that a sender cannot replace the operator's script.
+// program checks that the command exists, and returns the path to execute. With --checkout, a relative path is made
+// absolute, so that a file in the sender's commit cannot replace the operator's script.
 func (o *checkoutOptions) program(name string) (string, error) {
 	err := checkCommand(name)
 	switch {
@@ -92,7 +92,7 @@ func (o *checkoutOptions) program(name string) (string, error) {
 	return filepath.Abs(name)
 }
 
-// sweepCache sweeps at once, and then regularly until stop is called.
+// sweepCache cleans up the cache immediately, and then periodically until stop is called.
 func sweepCache(ctx context.Context, cache *checkout.Cache, stderr io.Writer) (stop func()) {
 	return command.InBackground(ctx, func(ctx context.Context) {
 		cadence.Repeat(ctx, sweepInterval, nil, func() {
@@ -103,7 +103,7 @@ func sweepCache(ctx context.Context, cache *checkout.Cache, stderr io.Writer) (s
 	})
 }
 
-// handleInWorktree is handle for --checkout. The client renews the lease meanwhile, however long a fetch takes.
+// handleInWorktree returns a handler that runs the command in a checkout of the packet's commit. The client keeps renewing the lease during a fetch.
 func (r *commandRunner) handleInWorktree(cache *checkout.Cache) client.Handler {
 	return func(lease context.Context, d *client.Delivery) error {
 		ctx, cancel := context.WithCancel(lease)
@@ -111,7 +111,7 @@ func (r *commandRunner) handleInWorktree(cache *checkout.Cache) client.Handler {
 		defer context.AfterFunc(r.kill, cancel)()
 		w, err := cache.Checkout(ctx, d)
 		if err != nil {
-			d.SetCost(0) // the command does not run
+			d.SetCost(0) // charge nothing, because the command will not run
 		}
 		switch {
 		case errors.Is(err, checkout.ErrNoCommit):
@@ -121,7 +121,7 @@ func (r *commandRunner) handleInWorktree(cache *checkout.Cache) client.Handler {
 			return err
 		case client.IsDead(err):
 			return fmt.Errorf("check out: %w", err)
-		case err != nil: // %v, so that git's exit code is not mistaken for the command's
+		case err != nil: // do not wrap the error, so that git's exit code is not mistaken for the command's
 			return r.failure(lease, d, fmt.Errorf("check out: %v", err), 0) //nolint:errorlint // see above
 		}
 		if w.FetchErr != nil {

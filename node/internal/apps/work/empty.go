@@ -27,7 +27,7 @@ const (
 type EmptyWatcher struct {
 	Client       *client.Client
 	Group        string
-	NamespaceArg string // see command.NamespaceArg
+	NamespaceArg string // the --namespace flag to append to suggested commands, or ""
 	Stderr       io.Writer
 
 	mu             sync.Mutex

@@ -63,7 +63,7 @@ const (
 )
 
 func metadataJSON(metadata map[string]string) string {
-	text, _ := json.Marshal(maps.Collect(maps.All(metadata))) // it cannot fail; the copy is never nil, which would be null
+	text, _ := json.Marshal(maps.Collect(maps.All(metadata))) // copy the map, so that a nil map is encoded as {} instead of null
 	return string(text)
 }
 

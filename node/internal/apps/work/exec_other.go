@@ -7,7 +7,7 @@ import "os/exec"
 // detach does nothing here, so a lost lease stops only the command's own process.
 func detach(*exec.Cmd) {}
 
-// runGuarded only runs the command, which may outlive a killed worker.
+// runGuarded runs the command. On this platform, the command may keep running after its worker is killed.
 func runGuarded(cmd *exec.Cmd) error { return cmd.Run() }
 
 // killGroup has nothing to do: there are no process groups.

@@ -19,8 +19,8 @@ func detach(cmd *exec.Cmd) {
 // guardDelay delays startGuard, so that a quick command needs no second process.
 const guardDelay = 100 * time.Millisecond
 
-// runGuarded runs a detached command, which is killed with its children if the worker dies. It would otherwise
-// run beside its packet's next attempt.
+// runGuarded runs a detached command, and ensures that the command and its children are killed if the worker dies.
+// Otherwise the command could still be running during the packet's next attempt.
 func runGuarded(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil {
 		return err
@@ -35,17 +35,17 @@ func runGuarded(cmd *exec.Cmd) error {
 	return err
 }
 
-// startGuard starts a shell that kills a process group when the worker's end of its input closes. Linux's
-// Pdeathsig would not reach the command's children.
+// startGuard starts a shell that reads a pipe from the worker, and kills the process group when the pipe closes.
+// Linux's Pdeathsig is not used, because it does not kill the command's children.
 func startGuard(group int) (stop func()) {
 	guard := exec.Command("/bin/sh", "-c", `trap '' HUP INT TERM; read -r line; kill -s KILL -- "-$1"`, "waystation-guard", strconv.Itoa(group))
 	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if _, err := guard.StdinPipe(); err != nil || guard.Start() != nil {
-		return func() {} // a container may have no shell, but its processes all end when it stops
+		return func() {} // a container may lack a shell, but needs no guard, because stopping it kills all its processes
 	}
 	return func() {
 		_ = guard.Process.Kill()
-		_ = guard.Wait() // reports the kill, and closes the pipe
+		_ = guard.Wait() // Wait closes the pipe; its error only says that the guard was killed
 	}
 }
 

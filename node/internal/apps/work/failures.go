@@ -18,7 +18,7 @@ const failureLogInterval = time.Second
 // failureLogInterval.
 type failureReporter struct {
 	stderr io.Writer
-	flag   string // see command.NamespaceArg
+	flag   string // the --namespace flag to append to suggested commands, or ""
 
 	mu         sync.Mutex
 	lastReport time.Time

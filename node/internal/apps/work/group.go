@@ -76,8 +76,8 @@ func (o *options) checkLevelForWork(ctx context.Context, cmd *command.Invocation
 	return nil
 }
 
-// warnOwnNextPackets warns if the group takes the packets that its worker publishes. Errors are left for the worker
-// itself to report.
+// warnOwnNextPackets warns if the group would receive the packets that its own worker publishes with --then-kind. A
+// failed call is ignored, because the worker reports the problem later.
 func warnOwnNextPackets(ctx context.Context, cmd *command.Invocation, group, kind string) {
 	if kind == "" {
 		return

@@ -31,7 +31,7 @@ func (b *resultBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// outputOptions say what becomes of a command's standard output.
+// outputOptions control how a command's standard output is used.
 type outputOptions struct {
 	keepOutput, streamOutput bool
 	thenKind                 string
@@ -44,7 +44,7 @@ type commandOutput struct {
 	kept   resultBuffer
 }
 
-// newOutput returns the output for a packet. It is copied to the worker's stdout unless it is kept.
+// newOutput returns the destination for a command's output. Output that is not needed for a result or a next packet goes to the worker's stdout.
 func (o outputOptions) newOutput(d *client.Delivery, stdout io.Writer) *commandOutput {
 	out := &commandOutput{outputOptions: o, writer: stdout}
 	if o.keepOutput || o.thenKind != "" {
@@ -56,8 +56,8 @@ func (o outputOptions) newOutput(d *client.Delivery, stdout io.Writer) *commandO
 	return out
 }
 
-// attachTo makes the output of a successful command the packet's result, and the next packet. It returns the
-// error to settle the packet with.
+// attachTo stores a successful command's output as the packet's result, as the next packet, or both, depending on the
+// options. The returned error decides the packet's settlement.
 func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
 	if o.keepOutput {
 		d.SetResult(o.kept.data)
@@ -71,10 +71,10 @@ func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
 	return nil
 }
 
-// publishNext makes output the packet that follows d. Empty output ends the chain. It returns the error to settle d with.
+// publishNext publishes the output as the next packet after d, unless the output is empty. The returned error decides the settlement of d.
 func publishNext(d *client.Delivery, kind string, output []byte, truncated bool) error {
 	switch {
-	case truncated: // truncated output would look complete, and a retry would repeat the cost
+	case truncated: // give up, because the next worker could not detect the truncation, and a retry would be charged again
 		return client.Dead(fmt.Errorf("%w: the output for --then-kind has more than %d bytes: store it elsewhere, and print its address", client.ErrResultTooLarge, MaxResultBytes))
 	case len(output) == 0:
 		return nil
@@ -101,7 +101,7 @@ func (b *stderrBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// text returns both ends of the output.
+// text returns the beginning and the end of the output.
 func (b *stderrBuffer) text() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -25,7 +25,7 @@ const (
 	seriesNextReady = "waystation_actors_next_ready_timestamp_seconds"
 )
 
-// Remaining is what a group still has to settle, according to the nodes' metrics.
+// Remaining describes a group's unsettled packets, according to the nodes' metrics.
 type Remaining struct {
 	Packets  int
 	Runnable int // repositories that are leased, or will be without an operator's action
@@ -136,8 +136,8 @@ func RemainingInCluster(ctx context.Context, c *client.Client, group string) (Re
 // remainingOnNodes sums a group's remaining work over the nodes that are not down. If a request fails,
 // sum omits that node, and failedNode names the first node that failed.
 //
-// It has two sources, and neither can replace the other. Only the nodes' metrics tell blocked packets from
-// ready ones, and older nodes have no counts. Only the counts can be read through a load balancer.
+// It uses both the nodes' metrics and the group's counts from the API. The metrics are needed to distinguish blocked from ready
+// packets, and for older nodes, which have no counts. The counts are needed because the metrics cannot be read through a load balancer.
 func remainingOnNodes(ctx context.Context, c *client.Client, nodes []client.NodeInfo, group string) (sum Remaining, failedNode string, failure error) {
 	limited, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
 	defer cancel()

@@ -15,12 +15,12 @@ import (
 	"github.com/waystation/waystation/internal/days"
 )
 
-// A command reports to its worker in the file that WAYSTATION_REPORT names. Only the command creates it, so a worker
-// needs no writable folder unless its command reports. A pipe would not reach the children of most programs.
+// A command reports to its worker by writing the file named in WAYSTATION_REPORT. The worker does not create the file, so it needs no
+// writable folder unless the command reports. A pipe is not used, because most programs do not pass extra descriptors to their children.
 
 const maxReportBytes = 64 << 10
 
-// commandReport is what a command has reported.
+// commandReport holds the values from a command's report file.
 type commandReport struct {
 	cost       *uint32
 	retryAfter time.Duration
@@ -29,7 +29,7 @@ type commandReport struct {
 // newReportPath returns a name that other users cannot guess.
 func newReportPath() string { return filepath.Join(os.TempDir(), "waystation-report-"+rand.Text()) }
 
-// takeReport reads and removes a report, which need not exist. An error leaves the valid lines in effect.
+// takeReport reads and removes a report file, if it exists. If a line is invalid, it returns an error together with the valid lines' values.
 func takeReport(path string) (r commandReport, err error) {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -59,7 +59,7 @@ func (r *commandReport) read(line string) (ok bool) {
 			r.cost = new(uint32(n))
 		}
 		return err == nil
-	case "retry_after": // a duration, or the header's value as a service sent it
+	case "retry_after": // accepts a duration, or the value of an HTTP Retry-After header
 		d, err := days.Parse(value)
 		if err != nil {
 			d, ok = provider.ParseRetryAfter(value, time.Now())

@@ -35,10 +35,10 @@ type commandRunner struct {
 // errTimedOut ends the context of a command that exceeds --timeout.
 var errTimedOut = errors.New("timed out")
 
-// handle runs the command on one packet. The exit code decides the settlement: 0 is done, 65 is
-// dead, and any other is a retry. Three failures count no attempt: the code of --later-exit, a command that cannot
-// be started, which stops the worker, and a command that fails during the worker's shutdown and so may have
-// been interrupted.
+// handle runs the command on one packet. The exit code decides the settlement: 0 is done, 65 is dead, and any other
+// code is a retry. No attempt is counted if the command exits with the code of --later-exit, cannot be started, or
+// fails during the worker's shutdown, which may have interrupted it. A command that cannot be started also stops the
+// worker.
 func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error {
 	env, err := r.environment(d)
 	if err != nil {
@@ -99,13 +99,13 @@ func (r *commandRunner) run(ctx context.Context, d *client.Delivery, env []strin
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay): // it exited with 0, but a child still has its standard error open
 		return cmd, nil
-	case errors.Is(context.Cause(ctx), errTimedOut): // whatever exit code the signal has led to
+	case errors.Is(context.Cause(ctx), errTimedOut): // report the timeout instead of the stopped command's exit code
 		return cmd, errTimedOut
 	}
 	return cmd, err
 }
 
-// failure returns the error to settle a packet with after its command has failed.
+// failure converts a command's failure into the error that decides the packet's settlement.
 func (r *commandRunner) failure(lease context.Context, d *client.Delivery, err error, retryAfter time.Duration) error {
 	exit, exited := errors.AsType[*exec.ExitError](err)
 	later := exited && r.laterExit != 0 && exit.ExitCode() == r.laterExit

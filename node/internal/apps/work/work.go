@@ -115,7 +115,7 @@ func (o *options) clientOptions() []client.WorkOption {
 	return opts
 }
 
-// workerControl connects a handler to the life of its worker.
+// workerControl lets a handler observe and trigger its worker's shutdown.
 type workerControl struct {
 	stopping   context.Context // the context of Work: ends when the worker is told to stop
 	kill       context.Context // ends when the running packets must be stopped

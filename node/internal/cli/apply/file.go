@@ -26,7 +26,7 @@ const MaxFileBytes = 16 << 20
 // File is the state that a file asks for.
 type File struct {
 	name       string
-	zones      *wantedZones // nil: the preference is left alone
+	zones      *wantedZones // nil leaves the cluster's preferred zones unchanged
 	namespaces []*wantedNamespace
 }
 

@@ -27,7 +27,7 @@ type reader struct {
 	faults      Faults
 	readContent func(path string) ([]byte, error)
 	budget      int             // see maxValues
-	bareTags    map[[2]int]bool // by line and column
+	bareTags    map[[2]int]bool // the line and column of each "!" that is followed by a space
 }
 
 // pair is a key and its value. Neither is an alias.
@@ -205,7 +205,7 @@ func (r *reader) text(p pair) string {
 
 var listSeparator = lazy.Regexp(`\s*[,\n]\s*`)
 
-// list reads a list of values, or one value with commas or line breaks between them.
+// list reads either a YAML list, or a string whose items are separated by commas or line breaks.
 func (r *reader) list(p pair) (list []string) {
 	if p.value.Kind != yaml.SequenceNode {
 		return listSeparator().Split(strings.TrimSpace(r.text(p)), -1)

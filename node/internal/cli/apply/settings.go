@@ -111,7 +111,7 @@ func settingText(m proto.Message, s setting.Setting) string {
 		return listText("[", items, "]")
 	case s.IsRate() && v.Uint() > 0 && s.Period(m) != time.Second:
 		return s.Rate(m)
-	case s.IsPeriod(m): // it is written with its rate
+	case s.IsPeriod(m): // a period is printed as part of its rate
 		return ""
 	case s.Type == setting.Text:
 		return optionalText(v.String())

@@ -50,7 +50,7 @@ func (p *planner) compareZones(ctx context.Context, want *wantedZones) error {
 	var known []string
 	for _, n := range have.GetNodes() {
 		switch {
-		case n.GetVersion() == "": // a namespace's key sees no versions
+		case n.GetVersion() == "": // nodes hide their version from a key that is limited to a namespace
 			p.faults.add(want.line, "%s belong to the whole cluster: use one of its keys, or remove them from the file", preferredZonesKey)
 		case n.GetZone() != "" && have.GetZoneSurvival() == nil:
 			p.faults.add(want.line, "the node runs a version without %s: update all nodes first", preferredZonesKey)

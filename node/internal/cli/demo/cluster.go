@@ -26,7 +26,7 @@ type cluster struct {
 	nodes        [3]*node
 }
 
-// node is one node, across its restarts. Only ready and the addresses may be read outside the goroutine of Run.
+// node is the state of one demo node, which is kept across restarts. Goroutines other than Run's may read only the ready and address fields.
 type node struct {
 	number                   int
 	name                     string
@@ -34,7 +34,7 @@ type node struct {
 
 	ready     atomic.Bool
 	process   *process  // nil while the node is down
-	restartAt time.Time // zero if the node stays down
+	restartAt time.Time // when to restart the node; zero if no restart is planned
 }
 
 // newCluster chooses the ports and creates the folder. It starts no node.
@@ -69,7 +69,7 @@ func newCluster(environ []string) (c *cluster, err error) {
 // configuresNode reports whether a variable is meant for the user's own nodes. Such a variable could make the demo's
 // nodes join the user's cluster, require keys, or send traces to a real collector.
 func configuresNode(variable string) bool {
-	variable = strings.ToUpper(variable) // Windows ignores the case
+	variable = strings.ToUpper(variable) // variable names are case-insensitive on Windows
 	return strings.HasPrefix(variable, "WAYSTATION_") || strings.HasPrefix(variable, "OTEL_") || strings.HasPrefix(variable, "NOTIFY_SOCKET=")
 }
 
@@ -150,7 +150,7 @@ func (n *node) probe(ctx context.Context) bool {
 	return ready
 }
 
-// kill ends the node's process without warning, if it has one, and waits for the exit.
+// kill kills the node's process, if it is running, and waits for it to exit.
 func (n *node) kill() {
 	n.ready.Store(false)
 	if n.process != nil {

@@ -1,6 +1,6 @@
 // Package demo runs `waystation demo`: three node processes in a temporary folder, with senders and workers.
 //
-// Run, in demo.go, owns the nodes: its loop alone starts and kills them, as the user types. The other parts run beside it:
+// Run, in demo.go, owns the nodes. Only its loop starts and kills them, in response to the user's input. The other parts run concurrently:
 //
 //   - cluster.go has the nodes. process.go ties their processes to the life of the demo, from both sides.
 //   - proxy.go serves the console's address, from any node that is up.
@@ -30,17 +30,17 @@ const (
 	tick     = 250 * time.Millisecond
 )
 
-// Config is what a demo needs.
+// Config configures a demo.
 type Config struct {
-	Console net.Listener // Run closes it
+	Console net.Listener // the listener for the web console; Run closes it
 	Exposed bool         // Console is not on loopback, so browsers may use any host name
-	Environ []string     // the nodes inherit it, without the variables that would configure them
-	In      io.Reader    // the user's commands, one in a line; its end does not end the demo
+	Environ []string     // the nodes' environment; variables that configure a node are removed
+	In      io.Reader    // the user's commands, one per line; the demo continues after EOF
 	Out     io.Writer
 	JSON    bool // print lines of JSON
 }
 
-// demo is a running demo. Its methods belong to the goroutine of Run.
+// demo is a running demo. Only the goroutine of Run may call its methods.
 type demo struct {
 	cluster *cluster
 	screen  *screen
@@ -65,7 +65,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}()
 	d.screen.sayf("Starting three nodes in %s", d.cluster.dir)
 	if err = d.run(ctx, cfg); ctx.Err() != nil {
-		return nil // a signal during the start is no failure
+		return nil // an interrupt during startup is not an error
 	}
 	return err
 }
@@ -99,7 +99,7 @@ func (d *demo) run(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// loop serves the user and watches the nodes, until ctx ends or the user quits.
+// loop executes the user's commands and monitors the nodes, until ctx ends or the user quits.
 func (d *demo) loop(ctx context.Context, lines <-chan string) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -144,7 +144,7 @@ func (d *demo) obey(line string) {
 	}
 }
 
-// killNext kills the nodes in turn. It never takes the majority away, however often the user presses Enter.
+// killNext kills the next node in rotation. It does so only while all nodes are ready, so that the cluster keeps its majority.
 func (d *demo) killNext() {
 	for _, n := range d.cluster.nodes {
 		if !n.ready.Load() {
@@ -167,7 +167,7 @@ func (d *demo) restart(n *node) {
 	d.screen.sayf("Starting %s with its existing data.", n.name)
 }
 
-// watch notices that a node has ended or is ready, and restarts it when that is due.
+// watch checks whether a node has exited or become ready, and restarts the node at its planned time.
 func (d *demo) watch(ctx context.Context, n *node) {
 	switch {
 	case n.process == nil:
@@ -177,7 +177,7 @@ func (d *demo) watch(ctx context.Context, n *node) {
 	case n.process.ended():
 		p := n.process
 		n.kill()
-		if p.cmd.ProcessState.Exited() { // as after `remove`; a restart would end in the same way
+		if p.cmd.ProcessState.Exited() { // do not restart a node that exited by itself, for example after `remove`, because it would exit again
 			d.screen.sayf("%s has ended (%s). Type %d to start it again.", n.name, p.lastWords(), n.number)
 			return
 		}

@@ -25,14 +25,14 @@ import (
 	"github.com/waystation/waystation/node/program"
 )
 
-// asProgram makes the test binary the program. The demo's nodes inherit it.
+// asProgram is an environment variable that makes the test binary run as waystation. The demo's nodes inherit the variable.
 const asProgram = "DEMO_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		program.Main()
 	}
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // under nohup, the demos would otherwise ignore it too
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // catch SIGHUP, so that child processes do not ignore it when the tests run under nohup
 	os.Exit(testkit.RunTests(m))
 }
 
@@ -49,7 +49,7 @@ type running struct {
 	cmd   *exec.Cmd
 	in    io.WriteCloser
 	out   testkit.Buffer
-	home  string // also the current and the temporary folder
+	home  string // the demo's home, working and temporary folder
 	ended chan struct{}
 }
 
@@ -131,7 +131,7 @@ func call(method, url, body string, header ...string) (int, string) {
 func TestANewcomersVisit(t *testing.T) {
 	t.Parallel()
 	var strays atomic.Int32
-	own := httptest.NewUnstartedServer(http.NotFoundHandler()) // stands for the user's own node
+	own := httptest.NewUnstartedServer(http.NotFoundHandler()) // simulates the user's own node, which the demo must not contact
 	own.Config.ConnState = func(net.Conn, http.ConnState) { strays.Add(1) }
 	own.Start()
 	defer own.Close()
@@ -157,7 +157,7 @@ func TestANewcomersVisit(t *testing.T) {
 	shows("v1/groups/indexer/dead", "shard billing-2 is read-only")
 
 	io.WriteString(r.in, "\n\n")
-	r.in.Close() // the end of the input is not Ctrl-C
+	r.in.Close() // closing the input must not stop the demo
 	r.awaitText("Enter kills a node only while all three are up")
 	if syscall.Kill(first.PIDs[0], 0) == nil {
 		t.Error("Enter has not killed the first node")

@@ -24,10 +24,10 @@ const (
 // count has the number of accepted packets in each state. Receipts is the sum of the next four fields.
 type count struct {
 	Receipts  int `json:"receipts"`
-	Processed int `json:"processed"` // by the demo's indexer
-	Waiting   int `json:"waiting"`   // includes leased packets and dead letters
-	Withdrawn int `json:"withdrawn"` // the user has cancelled, purged or discarded them, or run another indexer
-	Lost      int `json:"lost"`      // the cluster denies having them
+	Processed int `json:"processed"` // packets that the demo's indexer has processed
+	Waiting   int `json:"waiting"`   // unprocessed packets, including leased packets and dead letters
+	Withdrawn int `json:"withdrawn"` // packets that the user has cancelled, purged, discarded or processed with another indexer
+	Lost      int `json:"lost"`      // packets that have a receipt, but that the cluster cannot find
 	Repeated  int `json:"repeated"`  // further deliveries of processed packets
 }
 
@@ -42,7 +42,7 @@ type ledger struct {
 // openPacket is a packet that has no receipt yet, or is not processed yet. The two events can occur in either order.
 type openPacket struct {
 	repo      string
-	sequence  uint64 // 0 without a receipt
+	sequence  uint64 // 0 until the receipt arrives
 	processed bool
 }
 
@@ -106,7 +106,7 @@ func (l *ledger) processed(id string) {
 	}
 }
 
-// close moves a packet from Waiting to another total, unless it has left already. The caller holds mu.
+// close moves a packet from Waiting to the given counter, unless the packet is already closed. The caller holds mu.
 func (l *ledger) close(id string, total *int) {
 	if _, open := l.open[id]; open {
 		delete(l.open, id)
@@ -126,7 +126,7 @@ type packetFinder interface {
 	Lookup(ctx context.Context, repo string, sequence uint64) (*client.PacketInfo, error)
 }
 
-// audit asks the cluster for each waiting packet. Without it, a lost packet would count as waiting for ever.
+// audit looks up each waiting packet in the cluster, so that a lost packet does not count as waiting forever.
 func (l *ledger) audit(ctx context.Context, c packetFinder) {
 	ctx, cancel := context.WithTimeout(ctx, auditInterval)
 	defer cancel()
@@ -142,8 +142,8 @@ func (l *ledger) audit(ctx context.Context, c packetFinder) {
 		switch {
 		case client.ErrorCode(err) == client.CodeNotFound:
 			l.close(id, &l.totals.Lost)
-		case err != nil: // as during an election; the next audit asks again
-		case info.Packet != nil && info.Packet.PacketID != "" && info.Packet.PacketID != id: // the sequence was given out twice
+		case err != nil: // ignore other errors, for example during an election, because the next audit retries
+		case info.Packet != nil && info.Packet.PacketID != "" && info.Packet.PacketID != id: // another packet has the same sequence
 			l.close(id, &l.totals.Lost)
 		case !slices.ContainsFunc(info.Groups, awaitsIndexer):
 			l.close(id, &l.totals.Withdrawn)

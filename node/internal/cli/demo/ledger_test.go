@@ -7,7 +7,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// forgetfulCluster knows a packet's state in the indexer's group by its sequence. A real cluster cannot be made to lose a packet.
+// forgetfulCluster is a fake cluster that maps sequences to packet states. The test needs a fake because it must simulate lost
+// packets.
 type forgetfulCluster map[uint64]string
 
 func (c forgetfulCluster) Lookup(_ context.Context, _ string, sequence uint64) (*client.PacketInfo, error) {
@@ -26,7 +27,7 @@ func (c forgetfulCluster) Lookup(_ context.Context, _ string, sequence uint64) (
 func TestTheCountShowsALoss(t *testing.T) {
 	l := newLedger()
 	early, _ := l.begin("a")
-	l.processed(early) // before its receipt
+	l.processed(early) // the packet is processed before its receipt arrives
 	l.received(early, 1)
 	l.processed(early)
 	l.processed("sent by the user")
@@ -34,7 +35,7 @@ func TestTheCountShowsALoss(t *testing.T) {
 		id, _ := l.begin("a")
 		l.received(id, sequence)
 	}
-	l.begin("a") // has no receipt yet
+	l.begin("a") // this packet is not counted, because it has no receipt
 	l.audit(t.Context(), forgetfulCluster{2: "waiting", 3: "dead", 4: "electing", 5: "cancelled", 6: "replaced"})
 	if got, want := l.count(), (count{Receipts: 7, Processed: 1, Waiting: 3, Withdrawn: 1, Lost: 2, Repeated: 1}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -14,11 +14,11 @@ import (
 	"time"
 )
 
-// FolderVariable marks a node as one of a demo. Its value is the demo's folder.
+// FolderVariable is set in the environment of a demo's nodes. Its value is the demo's folder.
 const FolderVariable = "WAYSTATION_DEMO_FOLDER"
 
 const (
-	// orphanTimeout limits the shutdown of a node whose demo is gone.
+	// orphanTimeout limits how long a node may take to shut down after the demo's process has died.
 	orphanTimeout = 20 * time.Second
 	// othersTimeout limits how long an orphaned node waits for the other nodes, because a killed node never reports its exit.
 	othersTimeout = 10 * time.Second
@@ -44,7 +44,7 @@ func startProcess(cmd *exec.Cmd) (*process, error) {
 	}
 	go func() {
 		defer close(p.done)
-		_ = cmd.Wait() // ProcessState has the outcome
+		_ = cmd.Wait() // callers read the exit status from cmd.ProcessState
 	}()
 	return p, nil
 }
@@ -85,10 +85,10 @@ func (t *logTail) Write(p []byte) (int, error) {
 // ServeNode runs a node with the given function until the input, a pipe from the demo, closes. A closed pipe means that
 // the demo was killed before it could clean up, so each node deletes the demo's folder.
 func ServeNode(ctx context.Context, in io.Reader, dir string, serve func(context.Context) error) error {
-	signal.Ignore(syscall.SIGPIPE) // the log is a pipe to the demo too
+	signal.Ignore(syscall.SIGPIPE) // writing the log must not kill the node after the demo has closed the stderr pipe
 	orphaned, orphan := context.WithCancel(ctx)
 	defer orphan()
-	go func() { // ends with the process
+	go func() { // this goroutine may run until the process exits
 		_, _ = io.Copy(io.Discard, in)
 		orphan()
 		time.Sleep(orphanTimeout)

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// serveConsole passes the requests of l to a node that is up, until ctx ends. A connection stays with its node
-// until that node is killed.
+// serveConsole proxies HTTP requests from the listener to a running node, until ctx ends. A connection uses the same
+// node until that node is killed.
 func serveConsole(ctx context.Context, l net.Listener, c *cluster, exposed bool) {
 	transport := &http.Transport{DialContext: c.dial, MaxIdleConnsPerHost: 16, DisableCompression: true}
 	defer transport.CloseIdleConnections()
@@ -22,10 +22,10 @@ func serveConsole(ctx context.Context, l net.Listener, c *cluster, exposed bool)
 		Transport: transport, FlushInterval: -1, ErrorLog: quiet, ErrorHandler: answerUnavailable,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme, r.Out.URL.Host = "http", "demo"
-			r.Out.Host = r.In.Host // the node checks it, against DNS rebinding
+			r.Out.Host = r.In.Host // keep the Host header, because the node checks it to prevent DNS rebinding
 			if exposed {
 				r.Out.Host = "localhost"
-				if r.In.Header.Get("Origin") == "http://"+r.In.Host { // the node still refuses other sites
+				if r.In.Header.Get("Origin") == "http://"+r.In.Host { // rewrite only our own origin, so that the node still refuses other sites
 					r.Out.Header.Set("Origin", "http://localhost")
 				}
 			}

@@ -27,7 +27,7 @@ type sample struct {
 // samples has the contents for each kind of packet.
 type samples struct{ files, diffs, schemas, archives []sample }
 
-// loadSamples cannot fail: it reads only what is compiled into the program.
+// loadSamples builds the samples. It cannot fail, because it reads only data that is embedded in the program.
 func loadSamples() (s samples) {
 	names, _ := fs.Glob(sources, "*.go")
 	for _, name := range names {
@@ -47,8 +47,8 @@ func loadSamples() (s samples) {
 	return s
 }
 
-// diffsOf returns a diff for each function of a file. The diff leads to the real code from an imagined version that
-// had no comments, did not wrap errors, and ignored its context.
+// diffsOf returns a sample diff for each function of a file. The new side is the real code. The old side is a generated
+// version that has no comments, does not wrap errors, and ignores its context.
 func diffsOf(file sample) (diffs []sample) {
 	earlier := strings.NewReplacer(": %w", ": %v", "(ctx, ", "(context.TODO(), ")
 	start := 1
@@ -79,7 +79,7 @@ func diffsOf(file sample) (diffs []sample) {
 func archiveOf(file sample) sample {
 	var content bytes.Buffer
 	w := gzip.NewWriter(&content)
-	_, _ = w.Write(file.content) // a buffer accepts everything
+	_, _ = w.Write(file.content) // writing to a bytes.Buffer cannot fail
 	_ = w.Close()
 	return sample{file.path + ".gz", content.Bytes()}
 }

@@ -44,9 +44,9 @@ func (s status) String() string {
 type screen struct {
 	out            io.Writer
 	json, terminal bool
-	interval       time.Duration // between two statuses
+	interval       time.Duration // the time between two status updates
 
-	mu      sync.Mutex // orders the writes
+	mu      sync.Mutex // serializes the output
 	shownAt time.Time
 	width   int // length of the status line that is on the screen
 }
@@ -59,7 +59,7 @@ func newScreen(out io.Writer, asJSON bool) *screen {
 	return s
 }
 
-// print writes a line: value with --output json, and else text.
+// print writes one line. It encodes the value with --output json, and prints the text otherwise.
 func (s *screen) print(value any, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +67,7 @@ func (s *screen) print(value any, text string) {
 		_ = json.NewEncoder(s.out).Encode(value) // a failure to print cannot be reported
 		return
 	}
-	if s.width > 0 { // spaces, because not every terminal of Windows knows escape sequences
+	if s.width > 0 { // erase the status line with spaces, because some Windows terminals do not support escape sequences
 		fmt.Fprintf(s.out, "\r%*s\r", s.width, "")
 		s.width = 0
 	}
@@ -100,7 +100,7 @@ Type a command, then Enter:
 `, console, c.addresses(), pids[0], pids[1], pids[2], indexerGroup, reviewerGroup, failingRepo, commandHelp))
 }
 
-// show prints the status, if that is due. Only one goroutine may call it.
+// show prints the status if an update is due. Only one goroutine may call it.
 func (s *screen) show(now status) {
 	if time.Since(s.shownAt) < s.interval {
 		return
@@ -122,7 +122,7 @@ func (s *screen) show(now status) {
 	s.width = len(text)
 }
 
-// showLast prints the status as a line that stays.
+// showLast prints the final status as a normal line, which is not overwritten.
 func (s *screen) showLast(now status) { s.print(now, now.String()) }
 
 // readLines returns the lines of in, without surrounding space. The channel stays open at the end of the input.
@@ -140,7 +140,7 @@ func readLines(ctx context.Context, in io.Reader) <-chan string {
 					return
 				}
 			}
-			// EIO: this is a background job, which `fg` may bring back.
+			// Retry after EIO, because it means that the demo is a background job, and `fg` can make the terminal readable again.
 			if !errors.Is(scanner.Err(), syscall.EIO) || !cadence.Sleep(ctx, time.Second) {
 				return
 			}

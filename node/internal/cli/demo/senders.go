@@ -14,7 +14,7 @@ import (
 const (
 	failingRepo = "acme/billing"
 	diffKind    = "diff"
-	// wavePeriod is the period in which the senders' rate rises and falls, so that the charts have a shape.
+	// wavePeriod is the period with which the senders' rate rises and falls, so that the console's charts are not flat.
 	wavePeriod = 6 * time.Minute
 )
 
@@ -39,7 +39,7 @@ func runSenders(ctx context.Context, c *client.Client, l *ledger) {
 		{c, l, "archive", all.archives, 10 * time.Second},
 	} {
 		senders.Go(func() {
-			for _, repo := range []string{failingRepo, repos[0], failingRepo} { // the first view already has every kind
+			for _, repo := range []string{failingRepo, repos[0], failingRepo} { // send without a pause, so that the console shows every kind from the start
 				s.send(ctx, repo)
 			}
 			for began := time.Now(); cadence.Sleep(ctx, s.nextPause(time.Since(began))); {
@@ -66,7 +66,7 @@ func (s sender) send(ctx context.Context, repo string) {
 		RepoID: repo, PacketID: id, Kind: s.kind, Content: x.content, CreatedAt: time.Now(), Cost: tokensOf(x.content),
 		Metadata: map[string]string{"path": x.path, "branch": pick([]string{"main", "fix-timeouts"}), "author": pick([]string{"ada", "jürgen", "小林"})},
 	})
-	if err != nil { // the demo ends, or the user has set a limit; the console shows refusals
+	if err != nil { // expected during shutdown, or if the user has set a limit; the console already shows refusals
 		s.ledger.refused(id)
 		return
 	}

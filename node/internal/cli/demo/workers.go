@@ -18,7 +18,7 @@ import (
 const (
 	indexerGroup  = "indexer"
 	reviewerGroup = "reviewer"
-	wordPause     = 250 * time.Millisecond // of the reviewer
+	wordPause     = 250 * time.Millisecond // the reviewer's pause between two words
 )
 
 // configure creates the groups. It makes the cluster keep settled packets, so that the console can show them. It also
@@ -46,7 +46,7 @@ func runWorkers(ctx context.Context, c *client.Client, l *ledger, f *fault, s *s
 			workers.Go(func() {
 				err := c.Work(ctx, group, handler, client.WithWorkerName(name), client.WithExistingGroup(),
 					client.WithConcurrency(1), client.WithDrainTimeout(100*time.Millisecond))
-				if ctx.Err() == nil { // the user has deleted the group, or requires keys
+				if ctx.Err() == nil { // the user has probably deleted the group or turned on authentication
 					s.sayf("The worker %s has stopped: %v", name, err)
 				}
 			})
@@ -85,7 +85,7 @@ func (x indexer) index(ctx context.Context, d *client.Delivery) error {
 type fault struct {
 	mu       sync.Mutex
 	disarmed bool
-	failing  uint64 // the packet's first sequence; 0 if none fails
+	failing  uint64 // the FirstSequence of the failing packet, or 0 if no packet is failing
 }
 
 func (f *fault) arm() {
@@ -95,11 +95,11 @@ func (f *fault) arm() {
 }
 
 func (f *fault) check(d *client.Delivery) (fails, mended bool) {
-	const firstToFail = 4 // so that the repository has settled packets too
+	const firstToFail = 4 // the first packets succeed, so that the repository also has settled packets
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case f.failing == d.FirstSequence && (d.Attempt > 1 || d.Redelivered): // a redrive starts the attempts again
+	case f.failing == d.FirstSequence && (d.Attempt > 1 || d.Redelivered): // keep failing until a redrive resets the attempt number
 		return true, false
 	case f.failing != 0:
 		f.failing = 0
