@@ -17,7 +17,6 @@ VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev
 FUZZTIME ?= 30s
 # Releases and measurements are compiled with a CPU profile, unless PGO=off. Other builds have none, so they share their packages with the tests.
 PROFILE  := $(if $(filter off,$(PGO)),off,internal/release/cpu.pgo)
-LOADTEST := go run -pgo=$(PROFILE) ./loadtest
 # At full speed the nodes would compress little, because the CPU is full.
 COMPRESSING := WAYSTATION_COMPRESSION=always
 # Packages that start goroutines. `make race` tests these, except for actors/repository, which starts none and would take minutes.

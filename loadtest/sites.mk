@@ -1,4 +1,5 @@
 # The loss of whole sites under load: see docs/internals/measuring.md. ARGS adds flags.
+LOADTEST    = go run -pgo=$(PROFILE) ./loadtest
 THREE_SITES = $(LOADTEST) --sites a,b,c --rtt 20ms,80ms,80ms --prefer a,b --repos 200 --nodes $(or $(NODES),3)
 SITE_LOSSES := sites-loss-3-kill sites-loss-3-cut sites-loss-6-kill sites-loss-6-cut
 
