@@ -226,6 +226,13 @@ func TestLoansNeverExceedTheLimits(t *testing.T) {
 	}
 }
 
+func TestUsedShareIsNotReturned(t *testing.T) {
+	c := limitedCluster(t, func(g *GroupConfig) { g.RateLimit = 20 })
+	c.mustGrant(1, "a", 7)
+	c.do(borrowOf(Borrow{Group: 1, Loan: c.allowance().Loan}))
+	testkit.Equal(t, "share", c.allowance().Share[ResourcePackets], 7)
+}
+
 func TestPacketAboveTheBudgetStopsNoRepository(t *testing.T) {
 	for _, policy := range []OrderPolicy{OrderBlock, OrderPark} {
 		c := limitedCluster(t, func(g *GroupConfig) { g.Budget, g.OrderPolicy = 100, policy })
