@@ -252,12 +252,12 @@ func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLe
 	err := pl.partition.View(func(m *repository.View) error {
 		info, err := m.Lane(g.id, nocopy.Bytes(x.Repo))
 		live = info.Token == x.Token
-		if err == nil && (x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead || len(x.Next) > 0) {
-			var letter repository.DeadLetter
-			letter, buried, err = m.DeadLetter(g.id, nocopy.Bytes(x.Repo), x.Seq)
-			if buried && len(x.Next) > 0 { // only a dead letter for the depth limit can result from x; any other predates a seek
-				buried = letter.Error() == tooDeep(x).Error
-			}
+		switch {
+		case err != nil:
+		case len(x.Next) > 0:
+			buried, err = m.LeaseEndedDead(g.id, nocopy.Bytes(x.Repo), x.Token, x.Seq)
+		case x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead:
+			_, buried, err = m.DeadLetter(g.id, nocopy.Bytes(x.Repo), x.Seq)
 		}
 		return err
 	})

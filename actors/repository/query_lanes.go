@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/storage"
@@ -101,6 +102,19 @@ func (m *View) Lane(id GroupID, repo []byte) (info LaneInfo, err error) {
 		info.HeadSeq, info.Attempts, info.LastError = h.Seq, h.Attempts, h.LastError
 	}
 	return info, err
+}
+
+// LeaseEndedDead reports whether one of the lane's last leases had the token, and ended with SettleDead for the packet.
+func (m *View) LeaseEndedDead(id GroupID, repo []byte, token Token, seq Seq) (bool, error) {
+	g := m.group(id)
+	if g == nil {
+		return false, nil
+	}
+	defer m.repos.trim()
+	_, l, err := m.loadRepoLane(g, repo)
+	return err == nil && slices.ContainsFunc(l.Ended[:], func(x record.EndedLease) bool {
+		return x.Token == token && x.Kind == SettleDead && x.Failed == seq
+	}), err
 }
 
 // ReadyLanes appends one page of a group's ready lanes to dst, ordered by priority and then by ready
