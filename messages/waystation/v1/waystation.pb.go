@@ -250,27 +250,27 @@ type CallSpec_Trait int32
 
 const (
 	CallSpec_TRAIT_UNSPECIFIED CallSpec_Trait = 0
-	// OF_CLUSTER needs a key of the whole cluster.
+	// OF_CLUSTER marks a call that needs a cluster-wide key.
 	CallSpec_OF_CLUSTER CallSpec_Trait = 1
-	// KEY_ONLY needs a key even if the cluster requires none.
+	// KEY_ONLY marks a call that needs a key even if the cluster does not require keys.
 	CallSpec_KEY_ONLY CallSpec_Trait = 2
-	// CHANGES is written to the audit.
+	// CHANGES marks a call that makes a change. The audit records each such call.
 	CallSpec_CHANGES CallSpec_Trait = 3
-	// READS returns contents, and is counted in the audit.
+	// READS marks a call that returns contents. The audit counts such calls.
 	CallSpec_READS CallSpec_Trait = 4
-	// COSTLY involves meta or all nodes without being a change. Like a change, it is limited in rate.
+	// COSTLY marks a call that changes nothing, but involves the meta group or all nodes. It is rate-limited like a change.
 	CallSpec_COSTLY CallSpec_Trait = 5
-	// LASTS may stay open for long. It ends with its key.
+	// LASTS marks a call that may stay open for a long time. The call ends when its key becomes invalid.
 	CallSpec_LASTS CallSpec_Trait = 6
-	// ENDS_ITSELF is for a call that lasts, and still answers what it has accepted when its key ends.
+	// ENDS_ITSELF marks a long call that still answers its accepted requests after its key becomes invalid.
 	CallSpec_ENDS_ITSELF CallSpec_Trait = 7
-	// PUBLIC needs neither a key nor TLS.
+	// PUBLIC marks a call that needs neither a key nor TLS.
 	CallSpec_PUBLIC CallSpec_Trait = 8
-	// FROM_KEDA is a call of the scaler, whose key and TLS are set in a ScaledObject. Its refusals say how.
+	// FROM_KEDA marks a call of the KEDA scaler. Its refusals explain how to set the key and TLS in a ScaledObject.
 	CallSpec_FROM_KEDA CallSpec_Trait = 9
-	// NO_NAMESPACE acts in no namespace, so it succeeds even if the caller's namespace does not exist.
+	// NO_NAMESPACE marks a call that uses no namespace. It succeeds even if the caller's namespace does not exist.
 	CallSpec_NO_NAMESPACE CallSpec_Trait = 10
-	// IN_STREAM is part of an open stream, or only carries other calls, so it does not count as another request in progress.
+	// IN_STREAM marks a call that belongs to an open stream, or only wraps other calls. It is not counted as a request in progress.
 	CallSpec_IN_STREAM CallSpec_Trait = 11
 )
 
@@ -341,11 +341,11 @@ const (
 	HttpRoute_JSON HttpRoute_Body = 0
 	// PACKET is a packet in JSON, or its raw content with the other fields in headers.
 	HttpRoute_PACKET HttpRoute_Body = 1
-	// WEBHOOK is anything. Its headers and URL parameters are not checked.
+	// WEBHOOK accepts any body. The request's headers and URL parameters are not checked.
 	HttpRoute_WEBHOOK HttpRoute_Body = 2
 	// PROTOBUF is the encoded request, with the Content-Type application/x-protobuf.
 	HttpRoute_PROTOBUF HttpRoute_Body = 3
-	// JSON_OR_PROTOBUF is chosen by the Content-Type. The response has the same form.
+	// JSON_OR_PROTOBUF accepts either form, according to the Content-Type. The response has the same form.
 	HttpRoute_JSON_OR_PROTOBUF HttpRoute_Body = 4
 	// JSON_RPC is a message of JSON-RPC 2.0. The response has the same form.
 	HttpRoute_JSON_RPC HttpRoute_Body = 5
@@ -406,7 +406,7 @@ const (
 	HttpRoute_MESSAGE HttpRoute_Answer = 0
 	// FRAMES is a stream of encoded responses.
 	HttpRoute_FRAMES HttpRoute_Answer = 1
-	// NONE is the status 204.
+	// NONE is an empty response with the status 204.
 	HttpRoute_NONE HttpRoute_Answer = 2
 )
 
@@ -455,15 +455,15 @@ func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
 type JsonField_Shown int32
 
 const (
-	// By default, messages and durations are shown if they are set, optional fields and times unless they
-	// are empty, and all other fields always.
+	// By default, messages and durations are shown if they are set. Optional fields and times are shown unless they are
+	// empty. All other fields are always shown.
 	JsonField_SHOWN_UNSPECIFIED JsonField_Shown = 0
 	JsonField_ALWAYS            JsonField_Shown = 1
 	JsonField_IF_SET            JsonField_Shown = 2
 	JsonField_UNLESS_EMPTY      JsonField_Shown = 3
 	// OR_NULL is always shown, with null for an empty value.
 	JsonField_OR_NULL JsonField_Shown = 4
-	// NEVER is neither shown nor accepted in a request's body.
+	// NEVER means that the key is not shown in responses, and not accepted in a request's body.
 	JsonField_NEVER JsonField_Shown = 5
 )
 
@@ -677,7 +677,7 @@ type CodePacket struct {
 	// Webhook makes the relay remember packet_id for at least four days, because the senders of webhooks
 	// retry for that long. The route for webhooks sets it.
 	Webhook bool `protobuf:"varint,15,opt,name=webhook,proto3" json:"webhook,omitempty"`
-	// Cost is what the packet is expected to use of a group's budget; 0 counts as 1.
+	// Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1.
 	Cost uint32 `protobuf:"varint,16,opt,name=cost,proto3" json:"cost,omitempty"`
 	// Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the
 	// relay derives from packet_id. The receipt has that name. The repository is forgotten once the packet's
@@ -685,14 +685,13 @@ type CodePacket struct {
 	Unordered bool `protobuf:"varint,17,opt,name=unordered,proto3" json:"unordered,omitempty"`
 	// IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata.
 	IdByContent bool `protobuf:"varint,18,opt,name=id_by_content,json=idByContent,proto3" json:"id_by_content,omitempty"`
-	// Depth counts the settlements through which the packet descends from a sent one: see Settlement.next.
-	// The relay sets it.
+	// Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The relay sets this field.
 	Depth uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`
-	// Origin names the packet of which this one is a mirror's copy, as `CLUSTER/SEQUENCE`. A copy with a known
-	// packet_id is stored if its origin is later than that of the known packet. Other senders leave it out.
+	// Origin is set only by mirrors. It names the original packet, as `CLUSTER/SEQUENCE`. A copy with a duplicate
+	// packet_id is still stored if its origin is later than the origin of the earlier copy.
 	Origin []byte `protobuf:"bytes,20,opt,name=origin,proto3" json:"origin,omitempty"`
-	// Root names the sent packet from which this one descends, in the form of origin. CLUSTER is empty for this
-	// cluster. Under `newest_by` a packet is as old as its root. The relay sets it for next packets.
+	// Root names the sent packet that began this chain of next packets, as `CLUSTER/SEQUENCE`. CLUSTER is empty for this
+	// cluster. The relay sets this field. `newest_by` compares the ages of packets by their roots.
 	Root          []byte `protobuf:"bytes,21,opt,name=root,proto3" json:"root,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -892,9 +891,9 @@ type Receipt struct {
 	// groups too; LookupPacket returns its state in each.
 	DeadGroup    string `protobuf:"bytes,6,opt,name=dead_group,json=deadGroup,proto3" json:"dead_group,omitempty"`
 	DeadSequence uint64 `protobuf:"varint,7,opt,name=dead_sequence,json=deadSequence,proto3" json:"dead_sequence,omitempty"`
-	// Withdrawn is set if the already stored packet was cancelled or erased, or taken from a group by a
-	// purge, a seek or a discard. The resend does not bring it back. The text starts with one of the words
-	// cancelled, erased, purged, skipped and discarded, and after a colon says how to send it anew.
+	// Withdrawn is set if this is a duplicate of a packet that was withdrawn. Resending does not restore that packet. The
+	// text starts with the cause: cancelled, erased, purged, skipped (by a seek) or discarded. After a colon, it explains
+	// how to send the packet again.
 	Withdrawn     string `protobuf:"bytes,8,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1017,7 +1016,7 @@ type Error struct {
 	// Leader is the public gRPC address of the partition's leader, if that is another node and the
 	// refusing node knows it.
 	Leader string `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
-	// LeaderHTTP is the same node's HTTP address, as in RouteNode. Only answers over HTTP have it.
+	// LeaderHTTP is the leader's HTTP address, as in RouteNode. It is set only in HTTP responses.
 	LeaderHttp    string `protobuf:"bytes,7,opt,name=leader_http,json=leaderHttp,proto3" json:"leader_http,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1573,12 +1572,12 @@ type WorkRequest struct {
 	// workers can get the packets at once, and no attempt is charged. Return only leases without
 	// pending settlements, and only if WorkResponse.returnable is set.
 	Returns []*LeaseRef `protobuf:"bytes,6,rep,name=returns,proto3" json:"returns,omitempty"`
-	// BreakerOpenMs, with drain, says that the worker is not stopping: its circuit breaker is open, and
-	// it will reconnect after this time. It is only for listings. Older nodes ignore this field.
+	// BreakerOpenMs is sent with drain when the worker's circuit breaker opens. The worker will reconnect after this time.
+	// The value is used only in listings. Older nodes ignore this field.
 	BreakerOpenMs uint32 `protobuf:"varint,7,opt,name=breaker_open_ms,json=breakerOpenMs,proto3" json:"breaker_open_ms,omitempty"`
-	// Pulse says only that the worker's process runs. The request's other fields are ignored. After a stream's first
-	// pulse, stall_ms applies only while pulses arrive. Send them only if the stream's response has the HTTP header
-	// Waystation-Pulse-Ms, and at that interval.
+	// Pulse shows only that the worker's process runs. The request's other fields are ignored. After a stream's first
+	// pulse, stall_ms applies only while pulses arrive. Send pulses only if the stream's response has the HTTP header
+	// Waystation-Pulse-Ms, which gives their interval.
 	Pulse         bool `protobuf:"varint,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1711,19 +1710,19 @@ type WorkOpen struct {
 	// ExtraPackets, with large_leases, also lets a lease grow without credit: see Delivery.extra.
 	// Older nodes ignore this field.
 	ExtraPackets bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
-	// Concurrency is how many packets the worker runs at once. A group with limits then sends it no more
-	// than that, whatever its credit, so that no packet uses a limit while it waits in the worker.
+	// Concurrency is how many packets the worker processes at once. A group with limits sends at most this many, even if
+	// the worker has more credit. Otherwise packets that wait in the worker would use up the limits.
 	Concurrency uint32 `protobuf:"varint,37,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
-	// StallMs is for a worker whose handlers can block its whole process. While the stream is open and the worker
-	// sends nothing, the node renews its leases, for at most this long after the worker's last request or the
-	// lease's delivery. See also WorkRequest.pulse. Older nodes ignore this field.
+	// StallMs is for a worker whose handlers can block its whole process. While the stream is open, the node renews a
+	// silent worker's leases for at most this time. The time counts from the worker's last request or the lease's
+	// delivery. See also WorkRequest.pulse. Older nodes ignore this field.
 	StallMs uint32 `protobuf:"varint,38,opt,name=stall_ms,json=stallMs,proto3" json:"stall_ms,omitempty"`
-	// GrowingLeases, with large_leases, lets the node add a repository's next packets to a lease that the
-	// worker holds, under the same token and beyond the group's max_batch. Older nodes ignore this field.
+	// GrowingLeases lets the node add packets to a lease that the worker already holds, even beyond the group's max_batch.
+	// The lease keeps its token. This field requires large_leases, and older nodes ignore it.
 	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
-	// ReportsStarted promises that the worker gives back a packet that it has started only with
-	// Settlement.started. All others that it releases, returns or leaves after a drain then use none of the
-	// group's rate limit and budget. Older nodes ignore this field.
+	// ReportsStarted promises that the worker sets Settlement.started whenever it gives back a packet that it has begun to
+	// process. Other packets that it releases, returns or leaves after a drain then do not count against the group's rate
+	// limit and budget. Older nodes ignore this field.
 	ReportsStarted bool `protobuf:"varint,46,opt,name=reports_started,json=reportsStarted,proto3" json:"reports_started,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2017,13 +2016,12 @@ type Delivery struct {
 	// FirstSequence is the sequence under which a redriven packet was published. It is the same after
 	// every redrive. If it is 0, use redrive_of, and if that is 0 too, use sequence.
 	FirstSequence uint64 `protobuf:"varint,11,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
-	// Extra is true if the packet does not use the worker's credit. Only a worker that has set
-	// WorkOpen.extra_packets gets such packets. They are the first ones of their lease, or of an
-	// addition to it.
+	// Extra is true if the packet does not use the worker's credit. Only a worker that has set WorkOpen.extra_packets gets
+	// such packets. They come first in a new lease, and first among packets that are added to a lease.
 	Extra bool `protobuf:"varint,12,opt,name=extra,proto3" json:"extra,omitempty"`
 	// Superseded counts the packets that this one replaces: see GroupSettings.newest_by.
 	Superseded uint64 `protobuf:"varint,13,opt,name=superseded,proto3" json:"superseded,omitempty"`
-	// SupersededMetadata is the metadata of the oldest of them.
+	// SupersededMetadata is the metadata of the oldest packet that this packet replaces.
 	SupersededMetadata map[string]string `protobuf:"bytes,14,rep,name=superseded_metadata,json=supersededMetadata,proto3" json:"superseded_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -2173,19 +2171,19 @@ type Settlement struct {
 	// Uncharged, with RETRY, keeps the attempt from counting, because the packet was not at fault.
 	// The attempt still counts until all nodes support this field.
 	Uncharged bool `protobuf:"varint,8,opt,name=uncharged,proto3" json:"uncharged,omitempty"`
-	// Cost is what the attempt has really used of the group's budget. The difference from the packet's
+	// Cost is the amount of the group's budget that the attempt really used. The difference from the packet's
 	// cost is charged or refunded.
 	Cost *uint32 `protobuf:"varint,9,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
-	// HoldGroup, with RETRY, stops all deliveries of the group for retry_after_ms, or else for the group's
-	// backoff_base. One trial packet follows, then the others gradually. No attempt is charged.
+	// HoldGroup, with RETRY, stops all deliveries of the group for retry_after_ms (by default, for the group's
+	// backoff_base). Delivery then resumes gradually, starting with one trial packet. No attempt is charged.
 	HoldGroup bool `protobuf:"varint,10,opt,name=hold_group,json=holdGroup,proto3" json:"hold_group,omitempty"`
 	// Next, with DONE, has up to 16 packets that are published to the same repository, if and only if the
 	// settlement takes effect. They have no position, and their repo_id may be empty. A packet of depth 16
 	// cannot have next packets: it becomes a dead letter instead.
 	Next []*CodePacket `protobuf:"bytes,11,rep,name=next,proto3" json:"next,omitempty"`
-	// Started, with RELEASE or RETRY, says whether work on the packet had begun. If not, it and the later
-	// packets of its lease use none of the group's rate limit and budget, from feature level 13 on. The default
-	// is false for RELEASE, except on a stream without WorkOpen.reports_started, and true for RETRY.
+	// Started, with RELEASE or RETRY, says whether work on the packet had begun. If false, this packet and the rest of its
+	// lease do not count against the group's rate limit and budget (from feature level 13). For RETRY, the default is
+	// true. For RELEASE, the default is false, except on a stream without WorkOpen.reports_started.
 	Started       *bool `protobuf:"varint,12,opt,name=started,proto3,oneof" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2827,7 +2825,7 @@ type CallRequest struct {
 	// WaitMs is how long to wait for the result: at most 60,000; 0 means 30,000. After that the state
 	// is pending. Repeat the call with the same id, or use GetResult.
 	WaitMs uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// CancelOnDisconnect cancels the packet in the group if the caller leaves before the response. It
+	// CancelOnDisconnect cancels the packet in the group if the caller disconnects before the response. It
 	// needs no further permission, and has no effect on a packet that an earlier request has sent.
 	CancelOnDisconnect bool `protobuf:"varint,4,opt,name=cancel_on_disconnect,json=cancelOnDisconnect,proto3" json:"cancel_on_disconnect,omitempty"`
 	unknownFields      protoimpl.UnknownFields
@@ -3100,8 +3098,8 @@ type PacketResult struct {
 	Result []byte `protobuf:"bytes,5,opt,name=result,proto3,oneof" json:"result,omitempty"`
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Reason, attempts and last_error are as in DeadLetter, if state is dead. If state is cancelled and
-	// only this group has lost the packet, reason is cancelled, purged, skipped (by a seek) or discarded.
+	// Reason, attempts and last_error are as in DeadLetter, if state is dead. If the packet was withdrawn from this group
+	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek) or discarded.
 	Reason    string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attempts  uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
@@ -3214,7 +3212,7 @@ func (x *PacketResult) GetSupersededBy() uint64 {
 type WriteOutputRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// RepoID, sequence and lease_token are those of the delivery.
+	// RepoID, sequence and lease_token are copied from the delivery.
 	RepoId     string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Sequence   uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	LeaseToken uint64 `protobuf:"varint,4,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
@@ -3361,10 +3359,10 @@ type ReadOutputRequest struct {
 	Sequence   uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	PacketId   string `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	OrSequence bool   `protobuf:"varint,5,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
-	// Run and offset say what the reader has: both are 0 at first, and then as in the last response.
+	// Run and offset are the reader's position in the output. Pass 0 at first, and then the values from the last response.
 	Run    uint64 `protobuf:"varint,6,opt,name=run,proto3" json:"run,omitempty"`
 	Offset uint64 `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
-	// WaitMs is how long to wait for news: at most 60,000; 0 means no wait.
+	// WaitMs is how long to wait for more output or the outcome: at most 60,000; 0 means no wait.
 	WaitMs        uint32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3458,20 +3456,20 @@ func (x *ReadOutputRequest) GetWaitMs() uint32 {
 
 type ReadOutputResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Run identifies one attempt's output; 0 if there is none. If it differs from the request's, data starts
-	// at the first byte, and the reader should discard what it has.
+	// Run identifies one attempt's output; 0 if there is none. If it differs from the requested run, the data starts at
+	// the first byte, and the reader should discard the earlier output.
 	Run uint64 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
-	// Attempt is as in Delivery. An attempt that was not charged is followed by one with the same number.
+	// Attempt is as in Delivery. The number repeats if the previous attempt did not count against the limit.
 	Attempt uint32 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Data    []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
-	// Offset is the number of the run's bytes up to the end of data.
+	// Offset is the position in the run's output at which the returned data ends.
 	Offset uint64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
-	// Truncated is true if data ends the stored output, and the worker wrote more. It is also true, with the
-	// outcome, if the output was erased or has expired since the last response.
+	// Truncated is true at the end of the stored output, if the worker wrote more than was stored. It is also true if the
+	// output was erased or has expired since the last response. In that case the outcome is set too.
 	Truncated bool `protobuf:"varint,5,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	// Outcome is set once the packet is finished and data reaches the end of the output.
+	// Outcome is set once the packet is finished and all its output has been returned.
 	Outcome *PacketResult `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`
-	// RepoID and sequence name the packet in the next request. Its id may be forgotten once it is finished.
+	// RepoID and sequence identify the packet. Use them in the next request, because a finished packet's id may be forgotten.
 	RepoId        string `protobuf:"bytes,7,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Sequence      uint64 `protobuf:"varint,8,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3567,9 +3565,9 @@ func (x *ReadOutputResponse) GetSequence() uint64 {
 // AttemptEvent marks the start of an attempt's live output.
 type AttemptEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Attempt is as in Delivery. An attempt that was not charged is followed by one with the same number.
+	// Attempt is as in Delivery. The number repeats if the previous attempt did not count against the limit.
 	Attempt uint32 `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Run is higher for each later attempt.
+	// Run identifies the attempt's output. It increases with each attempt.
 	Run           uint64 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3622,11 +3620,11 @@ func (x *AttemptEvent) GetRun() uint64 {
 // OutputEvent has a part of an attempt's live output.
 type OutputEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Offset is the number of the attempt's bytes before these.
+	// Offset is the position in the attempt's output at which this part starts, in bytes.
 	Offset uint64 `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Text has the bytes if they are valid UTF-8.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// Data has any other bytes.
+	// Data has the bytes if they are not valid UTF-8.
 	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3687,7 +3685,7 @@ func (x *OutputEvent) GetData() []byte {
 // expired while it was read.
 type TruncatedEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Size is the number of the attempt's bytes that the reader has.
+	// Size is the number of bytes of the attempt's output that the reader has received.
 	Size          uint64 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3738,10 +3736,9 @@ type LookupPacketRequest struct {
 	PacketId string `protobuf:"bytes,3,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	// OrSequence is as in GetResultRequest.
 	OrSequence bool `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
-	// Group, unless empty, limits the response's groups to this one.
+	// Group, if set, limits the response to this group.
 	Group string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
-	// Preview, unless 0, replaces the content by at most this many bytes of it, decompressed, and cuts each result
-	// to the same size. It is at most 8,388,608.
+	// Preview, if set, requests only this many bytes of the decompressed content and of each result. It is at most 8,388,608.
 	Preview       uint32 `protobuf:"varint,6,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3825,7 +3822,7 @@ type LookupPacketResponse struct {
 	Packet   *StoredPacket  `protobuf:"bytes,1,opt,name=packet,proto3" json:"packet,omitempty"`
 	Sequence uint64         `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Groups   []*PacketState `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
-	// UnorderedRepoID is set if the id belongs to an unordered packet. The sequence counts in this repository.
+	// UnorderedRepoID is set only for an unordered packet. It names the repository to which the sequence belongs.
 	UnorderedRepoId string `protobuf:"bytes,4,opt,name=unordered_repo_id,json=unorderedRepoId,proto3" json:"unordered_repo_id,omitempty"`
 	// Preview is set if it was requested and the packet is stored. The packet's content is then empty.
 	Preview       *ContentPreview `protobuf:"bytes,5,opt,name=preview,proto3" json:"preview,omitempty"`
@@ -3903,7 +3900,7 @@ type ContentPreview struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Data is decompressed, unless error is set.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// Truncated is true if the content continues after data.
+	// Truncated is true if the content is longer than the preview.
 	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// StoredBytes is the size of the whole content as it was sent.
 	StoredBytes uint32 `protobuf:"varint,3,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
@@ -4046,7 +4043,7 @@ type PacketState struct {
 	SupersededBy uint64 `protobuf:"varint,7,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
 	// Failures are as in DeadLetter, while the packet is unsettled or dead. Only a request with preview gets them.
 	Failures []*Failure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
-	// ResultBytes is the size of the whole result, if preview has cut it.
+	// ResultBytes is the size of the whole result. It is set only if the result was shortened for a preview.
 	ResultBytes   uint32 `protobuf:"varint,9,opt,name=result_bytes,json=resultBytes,proto3" json:"result_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4147,11 +4144,11 @@ func (x *PacketState) GetResultBytes() uint32 {
 
 type ReadLaneRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group may be empty. Stored packets are then waiting, and all others passed.
+	// Group is optional. Without a group, stored packets have the state "waiting", and all other packets "passed".
 	Group  string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	RepoId string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// From is the first sequence to return. With 0, the page starts shortly before the group's next packet, or else
-	// ends with the newest packet.
+	// From is the first sequence to return. With 0, the page starts shortly before the group's next packet. If there is no
+	// next packet, the page ends with the newest packet.
 	From uint64 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	// Limit is the page size: at most 200; 0 means 50.
 	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -4219,15 +4216,15 @@ func (x *ReadLaneRequest) GetLimit() uint32 {
 
 type ReadLaneResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Packets has one element for each sequence. A page ends early where a restore has made the sequences jump.
+	// Packets has one element for each sequence. A page ends early at a gap in the sequences, which a restore can cause.
 	Packets []*LanePacket `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
 	// Head is the sequence of the repository's newest packet.
 	Head uint64 `protobuf:"varint,2,opt,name=head,proto3" json:"head,omitempty"`
 	// Next is the packet that is leased, blocks the lane or will be delivered first; 0 if there is none.
 	Next uint64 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
-	// Now is the cluster's time, by which the packets' times count.
+	// Now is the cluster's current time. The packets' times use the same clock.
 	Now *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=now,proto3" json:"now,omitempty"`
-	// Earlier and later are the values of from for the neighbouring pages; 0 if there is none.
+	// Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such page.
 	Earlier       uint64 `protobuf:"varint,5,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	Later         uint64 `protobuf:"varint,6,opt,name=later,proto3" json:"later,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4326,13 +4323,13 @@ type LanePacket struct {
 	Kind     string `protobuf:"bytes,9,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Until is when the delay or the lease ends.
 	Until *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
-	// Worker holds the lease, or made the last attempt at a dead letter.
+	// Worker names the worker that holds the lease. For a dead letter, it names the worker of the last attempt.
 	Worker    string `protobuf:"bytes,11,opt,name=worker,proto3" json:"worker,omitempty"`
 	Attempts  uint32 `protobuf:"varint,12,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,13,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// Blocks is true for the dead letter that blocks the lane.
 	Blocks bool `protobuf:"varint,14,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	// Successor is the packet that has superseded this one, or this packet's sequence after its redrive.
+	// Successor is the sequence of the packet that superseded this packet. For a redriven packet, it is the new sequence.
 	Successor uint64 `protobuf:"varint,15,opt,name=successor,proto3" json:"successor,omitempty"`
 	// FirstSequence is the sequence under which a redriven packet was published.
 	FirstSequence uint64 `protobuf:"varint,16,opt,name=first_sequence,json=firstSequence,proto3" json:"first_sequence,omitempty"`
@@ -4485,9 +4482,9 @@ func (x *LanePacket) GetFirstSequence() uint64 {
 // SearchRepositoriesRequest selects the repositories that meet all its conditions.
 type SearchRepositoriesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Prefix is the beginning of the name. Case counts. It is the only condition that shortens the search.
+	// Prefix selects names that begin with this text, case-sensitively. No other condition makes the search faster.
 	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// Contains is any part of the name, in any case.
+	// Contains selects names that contain this text. Case is ignored.
 	Contains string `protobuf:"bytes,2,opt,name=contains,proto3" json:"contains,omitempty"`
 	// PacketID is the id of a packet that waits, or was accepted within the dedup window. It needs the permission read.
 	PacketId string `protobuf:"bytes,3,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
@@ -4568,7 +4565,7 @@ type SearchRepositoriesResponse struct {
 	Repos []*RepositoryMatch     `protobuf:"bytes,1,rep,name=repos,proto3" json:"repos,omitempty"`
 	// Cursor continues the search. It is empty at the end.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Unanswered lists the partitions that this step has not searched.
+	// Unanswered lists the partitions that this call could not search.
 	Unanswered    []uint32 `protobuf:"varint,3,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4632,7 +4629,7 @@ type RepositoryMatch struct {
 	// Head and backlog are as in GetRepositoryResponse.
 	Head    uint64 `protobuf:"varint,2,opt,name=head,proto3" json:"head,omitempty"`
 	Backlog uint64 `protobuf:"varint,3,opt,name=backlog,proto3" json:"backlog,omitempty"`
-	// Sequence is that of the packet with the requested id.
+	// Sequence is the sequence of the packet with the requested id.
 	Sequence      uint64 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4771,13 +4768,13 @@ type SearchPacketsResponse struct {
 	Packets []*PacketMatch         `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
 	// Cursor continues the search. It is empty at the end.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Through is the sequence up to which the search has come, and head that of the repository's newest packet.
+	// Through is the last sequence searched so far. Head is the sequence of the repository's newest packet.
 	Through uint64 `protobuf:"varint,3,opt,name=through,proto3" json:"through,omitempty"`
 	Head    uint64 `protobuf:"varint,4,opt,name=head,proto3" json:"head,omitempty"`
-	// Searched counts the packets of this step.
+	// Searched counts the packets that this call has searched.
 	Searched uint32 `protobuf:"varint,5,opt,name=searched,proto3" json:"searched,omitempty"`
-	// Incomplete counts those of them whose content was not searched to its end, because it is damaged, or larger
-	// than 64 MiB when decompressed.
+	// Incomplete counts the packets that were searched only in part, because their content is damaged, or larger than 64
+	// MiB when decompressed.
 	Incomplete    uint32 `protobuf:"varint,6,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4957,8 +4954,8 @@ type ReadPacketsRequest struct {
 	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	// Limit is the page size: at most 1,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// WaitMs, at most 60,000, is how long to wait if the repository's head is below from, or if it has never had a
-	// packet. Older nodes ignore this field.
+	// WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or has never had a packet. It
+	// is at most 60,000. Older nodes ignore this field.
 	WaitMs        uint32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5184,7 +5181,7 @@ func (x *OpenProducerResponse) GetEpoch() uint64 {
 type GetRepositoryRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// Group, unless empty, limits the response's groups to this one.
+	// Group, if set, limits the response to this group.
 	Group         string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5843,7 +5840,7 @@ type ListDeadLettersRequest struct {
 	// although it has a cursor.
 	ErrorGroup string `protobuf:"bytes,9,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	ErrorText  string `protobuf:"bytes,10,opt,name=error_text,json=errorText,proto3" json:"error_text,omitempty"`
-	// Export returns lines instead of dead.
+	// Export makes the response use the field `lines` instead of the field `dead`.
 	Export        bool `protobuf:"varint,11,opt,name=export,proto3" json:"export,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5963,7 +5960,7 @@ type ListDeadLettersResponse struct {
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Lines has the page's dead letters with their contents, as `dead export` writes them.
 	Lines string `protobuf:"bytes,3,opt,name=lines,proto3" json:"lines,omitempty"`
-	// Missing counts the dead letters that lines lacks, because their contents are no longer stored.
+	// Missing counts the dead letters that were not exported, because their contents are no longer stored.
 	Missing       uint32 `protobuf:"varint,4,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6035,9 +6032,9 @@ type CountDeadLettersRequest struct {
 	Reason string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// ErrorGroup is the id of an ErrorGroup.
 	ErrorGroup string `protobuf:"bytes,4,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
-	// ErrorText is any part of last_error, in any case.
+	// ErrorText selects dead letters whose last_error contains this text. Case is ignored.
 	ErrorText string `protobuf:"bytes,5,opt,name=error_text,json=errorText,proto3" json:"error_text,omitempty"`
-	// Since and until are as in ListDeadLettersRequest. The count ends at the time of its first step, at the latest.
+	// Since and until are as in ListDeadLettersRequest. Dead letters that are newer than the first call are never counted.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=since,proto3" json:"since,omitempty"`
 	Until         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
 	Cursor        string                 `protobuf:"bytes,8,opt,name=cursor,proto3" json:"cursor,omitempty"`
@@ -6133,16 +6130,16 @@ func (x *CountDeadLettersRequest) GetCursor() string {
 
 type CountDeadLettersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Count is the number of selected dead letters in this step.
+	// Count is the number of matching dead letters that this call has found.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// ErrorGroups has this step's 100 largest groups at most, largest first.
+	// ErrorGroups has the largest error groups that this call has found: at most 100, largest first.
 	ErrorGroups []*ErrorGroup `protobuf:"bytes,2,rep,name=error_groups,json=errorGroups,proto3" json:"error_groups,omitempty"`
-	// Until is the same in all steps. Pass it to a redrive, a discard or a list, which then leaves out the packets
+	// Until is the same in all responses of one count. Pass it to a redrive, a discard or a list to exclude the packets
 	// that became dead letters after the count began.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	// Cursor selects the next step. It is empty after the last one.
+	// Cursor continues the count in the next call. It is empty when the count is complete.
 	Cursor string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Examined counts the dead letters that this step has looked at.
+	// Examined counts the dead letters that this call has examined.
 	Examined uint64 `protobuf:"varint,5,opt,name=examined,proto3" json:"examined,omitempty"`
 	// Unanswered lists the partitions whose dead letters are missing.
 	Unanswered    []uint32 `protobuf:"varint,6,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -6234,7 +6231,7 @@ type ErrorGroup struct {
 	// FirstAt and last_at are when the first and the last packet became a dead letter.
 	FirstAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=first_at,json=firstAt,proto3" json:"first_at,omitempty"`
 	LastAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_at,json=lastAt,proto3" json:"last_at,omitempty"`
-	// RepoID, sequence and last_error are those of one example.
+	// RepoID, sequence and last_error describe one dead letter of the error group, as an example.
 	RepoId        string `protobuf:"bytes,7,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Sequence      uint64 `protobuf:"varint,8,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	LastError     string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
@@ -7004,7 +7001,7 @@ func (x *DiscardDeadLettersResponse) GetLooked() uint64 {
 }
 
 // GroupSettings are the settings of a consumer group. An absent field selects the cluster's default
-// in CreateGroup, and leaves the setting unchanged in UpdateGroup. The option setting has the valid
+// in CreateGroup, and leaves the setting unchanged in UpdateGroup. Each field's `setting` option defines its valid
 // values, which docs/reference/settings.md lists.
 type GroupSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7019,7 +7016,7 @@ type GroupSettings struct {
 	BackoffMax  *durationpb.Duration `protobuf:"bytes,4,opt,name=backoff_max,json=backoffMax,proto3" json:"backoff_max,omitempty"`
 	// Lease is how long a worker may hold a repository without a renewal.
 	Lease *durationpb.Duration `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
-	// MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond it.
+	// MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may grow beyond it.
 	MaxBatch *uint32 `protobuf:"varint,6,opt,name=max_batch,json=maxBatch,proto3,oneof" json:"max_batch,omitempty"`
 	// OrderPolicy is the effect of a dead letter on the later packets of its repository.
 	OrderPolicy *string `protobuf:"bytes,7,opt,name=order_policy,json=orderPolicy,proto3,oneof" json:"order_policy,omitempty"`
@@ -7028,8 +7025,8 @@ type GroupSettings struct {
 	TimeToLive *durationpb.Duration `protobuf:"bytes,8,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
 	// Strategy chooses which waiting worker gets a repository's packets.
 	Strategy *string `protobuf:"bytes,9,opt,name=strategy,proto3,oneof" json:"strategy,omitempty"`
-	// RateLimit limits the packets that all the group's workers together get within any rate_period; 0
-	// means no limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m".
+	// RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit. Setting it
+	// without rate_period makes the period one second. In JSON, a text such as "50/m" sets both fields.
 	RateLimit *uint32 `protobuf:"varint,10,opt,name=rate_limit,json=rateLimit,proto3,oneof" json:"rate_limit,omitempty"`
 	// WorkerRate limits the packets per second of each worker; 0 means no limit.
 	// With a limit, a worker that slows down or fails gets fewer packets.
@@ -7046,14 +7043,14 @@ type GroupSettings struct {
 	// empty string removes the variant. While none of its workers is connected, the other workers get
 	// all repositories.
 	Variant *string `protobuf:"bytes,30,opt,name=variant,proto3,oneof" json:"variant,omitempty"`
-	// VariantShare is that share, in hundredths of a percent. Repositories are chosen
+	// VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are chosen
 	// by name, so raising the share only adds repositories.
 	VariantShare *uint32 `protobuf:"varint,31,opt,name=variant_share,json=variantShare,proto3,oneof" json:"variant_share,omitempty"`
 	// VariantMatch has the form name=value. A repository moves to the variant with its first packet
 	// that has this metadata. Empty matches nothing.
 	VariantMatch *string `protobuf:"bytes,32,opt,name=variant_match,json=variantMatch,proto3,oneof" json:"variant_match,omitempty"`
-	// VariantMaxFailures stops the variant when a larger share of its recent settlements at one node
-	// are failures. It is in hundredths of a percent; 0 means never.
+	// VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is in
+	// hundredths of a percent of the settlements; 0 means never.
 	VariantMaxFailures *uint32 `protobuf:"varint,33,opt,name=variant_max_failures,json=variantMaxFailures,proto3,oneof" json:"variant_max_failures,omitempty"`
 	// VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only.
 	// Changing one of the variant's settings restarts the variant.
@@ -7068,9 +7065,9 @@ type GroupSettings struct {
 	// NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
 	// repository has the same value. Empty delivers every packet.
 	NewestBy *string `protobuf:"bytes,50,opt,name=newest_by,json=newestBy,proto3,oneof" json:"newest_by,omitempty"`
-	// Debounce delays a packet that has such a value until no later one has arrived for this long.
+	// Debounce delays a packet until no later packet with the same newest_by value has arrived for this long.
 	Debounce *durationpb.Duration `protobuf:"bytes,51,opt,name=debounce,proto3" json:"debounce,omitempty"`
-	// DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound.
+	// DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no limit.
 	DebounceMax *durationpb.Duration `protobuf:"bytes,52,opt,name=debounce_max,json=debounceMax,proto3" json:"debounce_max,omitempty"`
 	// StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged.
 	StopSuperseded *bool `protobuf:"varint,53,opt,name=stop_superseded,json=stopSuperseded,proto3,oneof" json:"stop_superseded,omitempty"`
@@ -7079,7 +7076,7 @@ type GroupSettings struct {
 	// Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit.
 	// It is set like rate_limit.
 	Budget *uint32 `protobuf:"varint,55,opt,name=budget,proto3,oneof" json:"budget,omitempty"`
-	// BudgetPeriod is like rate_period.
+	// BudgetPeriod is the period of the budget. It takes the same values as rate_period.
 	BudgetPeriod *durationpb.Duration `protobuf:"bytes,56,opt,name=budget_period,json=budgetPeriod,proto3" json:"budget_period,omitempty"`
 	// MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit.
 	MaxInFlight   *uint32 `protobuf:"varint,57,opt,name=max_in_flight,json=maxInFlight,proto3,oneof" json:"max_in_flight,omitempty"`
@@ -7426,13 +7423,13 @@ type GroupCounts struct {
 	Counting bool `protobuf:"varint,7,opt,name=counting,proto3" json:"counting,omitempty"`
 	// OpenBreakers counts the workers that pause because their circuit breaker is open.
 	OpenBreakers uint32 `protobuf:"varint,8,opt,name=open_breakers,json=openBreakers,proto3" json:"open_breakers,omitempty"`
-	// LimitedBy names what keeps ready packets from the workers: held, rate_limit, budget or max_in_flight.
+	// LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or max_in_flight.
 	LimitedBy string `protobuf:"bytes,9,opt,name=limited_by,json=limitedBy,proto3" json:"limited_by,omitempty"`
 	// HeldUntil is the end of a hold of the whole group: see Settlement.hold_group.
 	HeldUntil *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
-	// Debounced counts those of the delayed packets whose repository waits for the group's debounce.
+	// Debounced counts the delayed packets whose repository waits for the group's debounce.
 	Debounced uint64 `protobuf:"varint,11,opt,name=debounced,proto3" json:"debounced,omitempty"`
-	// BackingOff counts those of the delayed packets whose repository waits for a retry.
+	// BackingOff counts the delayed packets whose repository waits for a retry.
 	BackingOff    uint64 `protobuf:"varint,12,opt,name=backing_off,json=backingOff,proto3" json:"backing_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7566,14 +7563,14 @@ type GroupFlow struct {
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	// CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up.
 	CatchUp *durationpb.Duration `protobuf:"bytes,2,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
-	// Rates is absent for some seconds after a start, and if for a minute some partition had no leader
-	// that answers, or one of an older version.
+	// Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's leader was
+	// missing, did not answer, or ran an older version.
 	Rates *GroupRates `protobuf:"bytes,3,opt,name=rates,proto3" json:"rates,omitempty"`
-	// RateUsed and budget_used are the parts of rate_limit and budget that the current period has used,
-	// in packets and in cost. They are 0 without that limit, or without rates.
+	// RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit is not set,
+	// or if the field `rates` is absent.
 	RateUsed   uint64 `protobuf:"varint,4,opt,name=rate_used,json=rateUsed,proto3" json:"rate_used,omitempty"`
 	BudgetUsed uint64 `protobuf:"varint,5,opt,name=budget_used,json=budgetUsed,proto3" json:"budget_used,omitempty"`
-	// Variants has the stable workers and then those of the variant, if the group has a variant.
+	// Variants is set if the group has a variant. The first element describes the stable workers, and the second the variant.
 	Variants []*VariantFlow `protobuf:"bytes,6,rep,name=variants,proto3" json:"variants,omitempty"`
 	// Forecast is the highest demand that is expected in the next ten minutes: see GroupMinute.demand.
 	// It is absent until workers have done some of the group's packets.
@@ -7666,13 +7663,13 @@ type GroupRates struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Arrived counts the accepted packets that the group takes.
 	Arrived float64 `protobuf:"fixed64,1,opt,name=arrived,proto3" json:"arrived,omitempty"`
-	// Done is the group's speed.
+	// Done counts the packets that were settled as done.
 	Done float64 `protobuf:"fixed64,2,opt,name=done,proto3" json:"done,omitempty"`
 	// Failed counts failed attempts and expired leases.
 	Failed float64 `protobuf:"fixed64,3,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Growth is the change of the unsettled packets, whatever its cause. It is negative while they shrink.
+	// Growth is the change in the number of unsettled packets, from any cause. It is negative while the backlog shrinks.
 	Growth float64 `protobuf:"fixed64,4,opt,name=growth,proto3" json:"growth,omitempty"`
-	// PacketSeconds is the time that a worker holds a repository for each packet that it has done; 0: none was done.
+	// PacketSeconds is the mean time for which a worker holds a lease, per packet done. It is 0 if no packet was done.
 	PacketSeconds float64 `protobuf:"fixed64,5,opt,name=packet_seconds,json=packetSeconds,proto3" json:"packet_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7857,7 +7854,7 @@ type GetGroupHistoryResponse struct {
 	// Minutes has the last hour, oldest first, and ends with the minute in progress. A minute that was not
 	// measured is missing.
 	Minutes []*GroupMinute `protobuf:"bytes,2,rep,name=minutes,proto3" json:"minutes,omitempty"`
-	// Forecast has ten minutes, from the one in progress. It is empty if group.flow.forecast is absent.
+	// Forecast covers ten minutes, starting with the current minute. It is empty if group.flow.forecast is absent.
 	Forecast []*ForecastMinute `protobuf:"bytes,3,rep,name=forecast,proto3" json:"forecast,omitempty"`
 	// Unanswered lists the partitions that are missing from the counts.
 	Unanswered    []uint32 `protobuf:"varint,4,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -7934,8 +7931,8 @@ type GroupMinute struct {
 	Failed  float64 `protobuf:"fixed64,4,opt,name=failed,proto3" json:"failed,omitempty"`
 	// Unsettled counts the packets that waited, were delayed or were in flight.
 	Unsettled float64 `protobuf:"fixed64,5,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
-	// Demand is the number of repositories that enough workers would have processed at once. It is absent
-	// for the minute in progress, while the group is paused, and until workers have done some packets.
+	// Demand is the number of repositories that would have been processed at once, given enough workers. It is absent for
+	// the current minute, while the group is paused, and until workers have finished some packets.
 	Demand        *float64 `protobuf:"fixed64,6,opt,name=demand,proto3,oneof" json:"demand,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8218,7 +8215,7 @@ func (x *UpdateGroupRequest) GetSettings() *GroupSettings {
 type UpdateGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Resumed is set if the request had paused: false. Older nodes omit it, and end no hold.
+	// Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold.
 	Resumed       *Resumed `protobuf:"bytes,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8268,14 +8265,14 @@ func (x *UpdateGroupResponse) GetResumed() *Resumed {
 	return nil
 }
 
-// Resumed says what resuming a group has done.
+// Resumed describes the effects of resuming a group.
 type Resumed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// PauseEnded is true if the group was paused.
 	PauseEnded bool `protobuf:"varint,1,opt,name=pause_ended,json=pauseEnded,proto3" json:"pause_ended,omitempty"`
 	// HoldEnded is true if the group was held, or was starting gradually after a hold.
 	HoldEnded bool `protobuf:"varint,2,opt,name=hold_ended,json=holdEnded,proto3" json:"hold_ended,omitempty"`
-	// HeldUntil is the end of a hold that continues, because the cluster is below feature level 13.
+	// HeldUntil is when the group's hold expires. It is set if the hold could not be ended, which needs feature level 13.
 	HeldUntil     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8416,9 +8413,9 @@ type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Counts also requests each group's counts, for which all partitions are asked.
 	Counts bool `protobuf:"varint,1,opt,name=counts,proto3" json:"counts,omitempty"`
-	// By is the order of a page: "name", which is the default, "dead" for the most dead letters first, or "behind".
-	// That order starts with the groups that are stalled or falling behind, by their oldest packet, and then has those
-	// that need longest to catch up. A key that may only read gets a page by name, without counts and flow.
+	// By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind". With "behind", groups that
+	// are stalled or falling behind come first, sorted by their oldest packet. The groups that need longest to catch up
+	// follow. A key with only the read permission gets a page sorted by name, without counts and flow.
 	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
 	// Contains selects the groups that have this text in their names. Case is ignored.
 	Contains string `protobuf:"bytes,3,opt,name=contains,proto3" json:"contains,omitempty"`
@@ -8498,7 +8495,7 @@ func (x *ListGroupsRequest) GetOffset() uint32 {
 type ListGroupsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []*Group               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	// Total is set for a page. It counts the selected groups of all pages.
+	// Total counts the matching groups on all pages. It is set only if a page was requested.
 	Total *uint32 `protobuf:"varint,3,opt,name=total,proto3,oneof" json:"total,omitempty"`
 	// Unanswered lists the partitions that are missing from the counts.
 	Unanswered    []uint32 `protobuf:"varint,2,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -9087,9 +9084,9 @@ func (x *ListStuckRepositoriesRequest) GetLimit() uint32 {
 
 type ListStuckRepositoriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Repos has the oldest first. Those that only lack a worker come after all others.
+	// Repos is sorted oldest first. Repositories that only lack a worker come last.
 	Repos []*StuckRepository `protobuf:"bytes,1,rep,name=repos,proto3" json:"repos,omitempty"`
-	// More is true if further repositories are stuck, or may be.
+	// More is true if there may be more stuck repositories than are listed.
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// Unanswered lists the partitions whose repositories are missing.
 	Unanswered    []uint32 `protobuf:"varint,3,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -9159,7 +9156,7 @@ type StuckRepository struct {
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	// Sequence is the packet that holds up the others, or the first dead letter; 0 if there is none.
 	Sequence uint64 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Waiting counts the unsettled packets, or the parked ones. With waiting_capped there may be more.
+	// Waiting counts the unsettled or parked packets. If waiting_capped is true, the real number may be higher.
 	Waiting       uint64 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	WaitingCapped bool   `protobuf:"varint,6,opt,name=waiting_capped,json=waitingCapped,proto3" json:"waiting_capped,omitempty"`
 	// Status is as in GetRepository, except that its remedy is the command that gets the repository moving.
@@ -9253,7 +9250,7 @@ type CancelPacketRequest struct {
 	Sequence   uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	PacketId   string                 `protobuf:"bytes,3,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	OrSequence bool                   `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
-	// Group, unless empty, is the only group that loses the packet.
+	// Group, if set, cancels the packet only in this group.
 	Group         string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9412,8 +9409,8 @@ type ErasePacketRequest struct {
 	OrSequence bool                   `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	// WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no wait.
 	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Forgotten also accepts a packet_id of which the cluster has no record: that of a packet that was settled
-	// before the dedup window, or refused. A mistyped id is then not noticed.
+	// Forgotten makes the call accept an unknown packet_id. Use it for a packet that was refused, or was settled before
+	// the dedup window. The call then cannot detect a mistyped id.
 	Forgotten     bool `protobuf:"varint,6,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9507,10 +9504,10 @@ type ErasePacketResponse struct {
 	Unsearched []string `protobuf:"bytes,6,rep,name=unsearched,proto3" json:"unsearched,omitempty"`
 	// Others lists further packets with the same packet_id, which were erased too.
 	Others []uint64 `protobuf:"varint,7,rep,packed,name=others,proto3" json:"others,omitempty"`
-	// MoreMayExist is true if the repository stores too much to search all of it for such packets.
+	// MoreMayExist is true if the repository is too large to search completely for packets with the same packet_id.
 	MoreMayExist bool `protobuf:"varint,8,opt,name=more_may_exist,json=moreMayExist,proto3" json:"more_may_exist,omitempty"`
-	// UnorderedRepoID is set if the id belongs to an unordered packet. Repeat the call with the id then: sequence
-	// is 0, unless the repository itself also had a packet with that id.
+	// UnorderedRepoID is set if the id belongs to an unordered packet. In that case, use the id to repeat the call. The
+	// sequence is then 0, unless the requested repository also had an ordered packet with that id.
 	UnorderedRepoId string `protobuf:"bytes,9,opt,name=unordered_repo_id,json=unorderedRepoId,proto3" json:"unordered_repo_id,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -10101,13 +10098,13 @@ type GetNamespaceResponse struct {
 	Namespace *Namespace             `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Effective has the values in force: the namespace's own, or else the cluster's.
 	Effective *NamespaceSettings `protobuf:"bytes,2,opt,name=effective,proto3" json:"effective,omitempty"`
-	// Packets and bytes are what the namespace stores. Bytes includes dead_bytes.
+	// Packets and bytes are the number and size of the namespace's stored packets. Bytes includes dead_bytes.
 	Packets uint64 `protobuf:"varint,3,opt,name=packets,proto3" json:"packets,omitempty"`
 	Bytes   uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Groups  uint32 `protobuf:"varint,5,opt,name=groups,proto3" json:"groups,omitempty"`
 	// Unanswered lists the partitions that are missing from packets and bytes.
 	Unanswered []uint32 `protobuf:"varint,6,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
-	// DeadBytes is the size of the dead letters and the redriven packets, which packets does not count.
+	// DeadBytes is the size of the dead letters and the redriven packets. The field `packets` does not count them.
 	DeadBytes     uint64 `protobuf:"varint,7,opt,name=dead_bytes,json=deadBytes,proto3" json:"dead_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -10315,7 +10312,7 @@ type ScheduleDefinition struct {
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
 	// TimeZone is a name of the IANA database; empty means UTC.
 	TimeZone string `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
-	// Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id,
+	// Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
 	// position, deliver_after, created_at, unordered or id_by_content.
 	Packet        *CodePacket `protobuf:"bytes,3,opt,name=packet,proto3" json:"packet,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -11146,9 +11143,9 @@ type ListFindingsResponse struct {
 	Findings []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
 	// Total counts all findings, including those beyond the limit.
 	Total uint32 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Unknown says in words what could not be checked. All is well only if this is empty too.
+	// Unknown describes the checks that could not be made. Unless it is empty, findings may be missing.
 	Unknown []string `protobuf:"bytes,3,rep,name=unknown,proto3" json:"unknown,omitempty"`
-	// CheckedAt is when the nodes were asked. Callers share a check for two seconds, or up to ten if many groups have work.
+	// CheckedAt is when the nodes were asked. The result is cached for two seconds, or up to ten if many groups have work.
 	CheckedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=checked_at,json=checkedAt,proto3" json:"checked_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11219,8 +11216,8 @@ type Finding struct {
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Severity is critical, warning or notice. A notice is a state that somebody has chosen, or that ends by itself.
 	Severity string `protobuf:"bytes,2,opt,name=severity,proto3" json:"severity,omitempty"`
-	// Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-	// group's repositories have the same problem, repo_id is the one that has had it longest.
+	// Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole cluster. If
+	// several of a group's repositories have the same problem, repo_id names the repository affected longest.
 	Namespace string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Group     string `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
 	RepoId    string `protobuf:"bytes,5,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
@@ -11230,8 +11227,8 @@ type Finding struct {
 	// Reason explains the finding, and remedy says what to do.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	Remedy string `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// Command mends the problem or shows more of it. It is quoted for a shell, has --namespace if that is needed,
-	// and lacks the program's name.
+	// Command fixes the problem or shows details. It is quoted for a shell, and includes --namespace if needed. It does
+	// not include the program's name.
 	Command string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
 	// Since is when the problem began; absent if that is unknown.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=since,proto3" json:"since,omitempty"`
@@ -11393,13 +11390,13 @@ func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
 
 type GetFiguresResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Points are sorted by time. A step for which no node has figures has no point.
+	// Points are sorted by time. An interval is omitted if no node has figures for it.
 	Points []*FigurePoint `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
 	// StepMs is the time that one point covers.
 	StepMs uint32 `protobuf:"varint,2,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
 	// Now is the cluster's time.
 	Now *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`
-	// NextSince is the next request's since. Its answer may repeat recent points, which replace the earlier ones.
+	// NextSince is the value of `since` for the next request. If the next response repeats a point, use the new values.
 	NextSince *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=next_since,json=nextSince,proto3" json:"next_since,omitempty"`
 	// Namespace is set if the figures are those of one namespace.
 	Namespace string `protobuf:"bytes,5,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -11481,17 +11478,17 @@ func (x *GetFiguresResponse) GetUnanswered() []string {
 	return nil
 }
 
-// FigurePoint has the figures of one step.
+// FigurePoint has the figures of one time interval.
 type FigurePoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At is the step's end.
+	// At is the end of the interval.
 	At *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// Partial is true if a node's share is missing, so that the rates and the age are too low.
+	// Partial is true if a node's figures are missing. The rates and oldest_seconds are then too low.
 	Partial bool `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"`
-	// Accepted and settled are packets a second. A packet is settled once by each group and attempt.
+	// Accepted and settled are in packets per second. Each attempt in each group counts as one settlement.
 	Accepted float64 `protobuf:"fixed64,3,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	Settled  float64 `protobuf:"fixed64,4,opt,name=settled,proto3" json:"settled,omitempty"`
-	// Refused is the refused packets and requests a second. It is absent for a namespace.
+	// Refused is the number of refused packets and requests per second. It is absent in the figures of a namespace.
 	Refused *float64 `protobuf:"fixed64,5,opt,name=refused,proto3,oneof" json:"refused,omitempty"`
 	// OldestSeconds is the age of the oldest waiting packet in the repositories that are stuck, leased or next in line.
 	OldestSeconds float64 `protobuf:"fixed64,6,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
@@ -11499,10 +11496,10 @@ type FigurePoint struct {
 	ReceiptMs *Percentiles `protobuf:"bytes,7,opt,name=receipt_ms,json=receiptMs,proto3" json:"receipt_ms,omitempty"`
 	// WaitMs is the time from a packet's acceptance to its delivery. It is absent without deliveries.
 	WaitMs *Percentiles `protobuf:"bytes,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Nodes counts the members, and nodes_up those that run. These and the next two fields are 0 for a namespace.
+	// Nodes counts all members, and nodes_up counts the running members. For a namespace, these and the next two fields are 0.
 	Nodes   uint32 `protobuf:"varint,9,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	NodesUp uint32 `protobuf:"varint,10,opt,name=nodes_up,json=nodesUp,proto3" json:"nodes_up,omitempty"`
-	// Leaderless counts the partitions without a leader, and lacking_copies those that lack a leader or a durable copy.
+	// Leaderless counts the partitions without a leader. lacking_copies also includes partitions that lack a durable copy.
 	Leaderless    uint32 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`
 	LackingCopies uint32 `protobuf:"varint,12,opt,name=lacking_copies,json=lackingCopies,proto3" json:"lacking_copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -11882,23 +11879,23 @@ func (x *DescribeClusterResponse) GetZoneSurvival() *ZoneSurvival {
 	return nil
 }
 
-// Zone is the nodes that were started with one --zone, such as those of a data centre.
+// Zone describes the nodes that were started with the same --zone, for example in one data centre.
 type Zone struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name is empty for the nodes without a zone.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Nodes are the names of its nodes.
+	// Nodes lists the names of the zone's nodes.
 	Nodes []string `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Voters and leaders count the partitions' voters and leaders on its nodes.
+	// Voters and leaders count the partitions' voters and leaders in this zone.
 	Voters  uint32 `protobuf:"varint,3,opt,name=voters,proto3" json:"voters,omitempty"`
 	Leaders uint32 `protobuf:"varint,4,opt,name=leaders,proto3" json:"leaders,omitempty"`
-	// Drained is true from DrainZone until its undo.
+	// Drained is true after DrainZone, until the drain is cancelled.
 	Drained bool `protobuf:"varint,5,opt,name=drained,proto3" json:"drained,omitempty"`
-	// RoundTrips has an entry for each zone that its nodes reach, and for this zone if it has several nodes.
+	// RoundTrips has an element for each zone that is reachable from this zone. A zone with several nodes also lists itself.
 	RoundTrips []*RoundTrip `protobuf:"bytes,6,rep,name=round_trips,json=roundTrips,proto3" json:"round_trips,omitempty"`
 	// LossSurvived is true if all partitions and the meta group would keep a majority without the zone.
 	LossSurvived bool `protobuf:"varint,7,opt,name=loss_survived,json=lossSurvived,proto3" json:"loss_survived,omitempty"`
-	// LossEffect is text for the operator: what the zone's loss would do.
+	// LossEffect explains to the operator what would happen if the zone were lost.
 	LossEffect    string `protobuf:"bytes,8,opt,name=loss_effect,json=lossEffect,proto3" json:"loss_effect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11990,7 +11987,7 @@ func (x *Zone) GetLossEffect() string {
 	return ""
 }
 
-// RoundTrip is the median of the times that a zone's nodes measure to the nodes of a zone.
+// RoundTrip is the median round-trip time from the nodes of one zone to the nodes of the named zone.
 type RoundTrip struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Zone          string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
@@ -12099,8 +12096,8 @@ func (x *ZoneSurvival) GetReason() string {
 
 type PreferZonesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Zones are in the order of preference. A partition is led in the first of them that has a current
-	// replica of it. An empty list removes the preference.
+	// Zones are in the order of preference. A partition's leader is placed in the first listed zone that has an up-to-date
+	// replica. An empty list removes the preference.
 	Zones         []string `protobuf:"bytes,1,rep,name=zones,proto3" json:"zones,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -12673,11 +12670,11 @@ type Node struct {
 	// ClockOffsetMs is how far the node's clock is ahead of the median of the nodes' clocks. It is negative for a
 	// clock that is behind, and absent if the clock is unknown.
 	ClockOffsetMs *float64 `protobuf:"fixed64,11,opt,name=clock_offset_ms,json=clockOffsetMs,proto3,oneof" json:"clock_offset_ms,omitempty"`
-	// DrainRequested is true from DrainNode until its undo, also while the node is down. A node that is only
-	// stopping has the state draining without it.
+	// DrainRequested is true after DrainNode until the drain is cancelled, even while the node is down. It is false for a
+	// node that has the state "draining" only because it is shutting down.
 	DrainRequested bool `protobuf:"varint,12,opt,name=drain_requested,json=drainRequested,proto3" json:"drain_requested,omitempty"`
-	// ZoneWarning is text for the operator. It is set if the cluster needs this node to survive the loss of
-	// a zone, so that its drain or removal would give that up.
+	// ZoneWarning is text for the operator. It is set if draining or removing this node would leave the cluster unable to
+	// survive the loss of a zone.
 	ZoneWarning   string `protobuf:"bytes,13,opt,name=zone_warning,json=zoneWarning,proto3" json:"zone_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -13784,9 +13781,9 @@ type Worker struct {
 	Rate float64 `protobuf:"fixed64,14,opt,name=rate,proto3" json:"rate,omitempty"`
 	// Id is WorkOpen.worker. It distinguishes workers with the same name.
 	Id string `protobuf:"bytes,15,opt,name=id,proto3" json:"id,omitempty"`
-	// State is "healthy" if the worker takes packets: it is connected, or was a moment ago, and has
-	// missed fewer than three heartbeats. It is "busy" if a handler blocks the worker's process, which keeps
-	// its leases. Otherwise it is "draining", "breaker_open" or "unhealthy". Older nodes leave it empty.
+	// State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets: it is
+	// connected, or was a moment ago, and has missed fewer than three heartbeats. A busy worker's process is blocked by a
+	// handler, but the worker keeps its leases. Older nodes leave this field empty.
 	State         string `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -13938,7 +13935,7 @@ type ListSlowPacketsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Group selects one group's packets; empty selects all groups.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// All selects all namespaces instead of the call's. It needs a key of the whole cluster.
+	// All selects all namespaces instead of only the call's namespace. It needs a cluster-wide key.
 	All bool `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
 	// Limit is at most 200; 0 means 20.
 	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -13999,7 +13996,7 @@ func (x *ListSlowPacketsRequest) GetLimit() uint32 {
 
 type ListSlowPacketsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Packets has the slowest first, and at most one for each repository and group.
+	// Packets is sorted slowest first. It has at most one packet for each repository and group.
 	Packets []*SlowPacket `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
 	// Unanswered names the nodes whose packets are missing.
 	Unanswered    []string `protobuf:"bytes,2,rep,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -14066,14 +14063,14 @@ type SlowPacket struct {
 	SettledAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=settled_at,json=settledAt,proto3" json:"settled_at,omitempty"`
 	// TotalMs is the sum of the four stages.
 	TotalMs float64 `protobuf:"fixed64,9,opt,name=total_ms,json=totalMs,proto3" json:"total_ms,omitempty"`
-	// CommitMs lasts from the arrival at the leader until a majority has stored the packet. It is the mean of the
-	// packets that were stored together, and absent if the node does not remember it.
+	// CommitMs is the time from the packet's arrival at the leader until a majority has stored it. The value is the mean
+	// over the packets that were stored together. It is absent if the node has no record of it.
 	CommitMs *float64 `protobuf:"fixed64,10,opt,name=commit_ms,json=commitMs,proto3,oneof" json:"commit_ms,omitempty"`
-	// WaitMs lasts until the attempt begins. It includes deliver_after, earlier attempts and their back-offs.
+	// WaitMs is the time from the commit to the attempt's start. It includes deliver_after, earlier attempts and their back-offs.
 	WaitMs float64 `protobuf:"fixed64,11,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// ProcessMs lasts until the worker's settlement arrives, or the lease expires.
+	// ProcessMs is the time from the attempt's start until the worker's settlement arrives or the lease expires.
 	ProcessMs float64 `protobuf:"fixed64,12,opt,name=process_ms,json=processMs,proto3" json:"process_ms,omitempty"`
-	// SettleMs lasts until a majority has stored the outcome.
+	// SettleMs is the time from the attempt's end until a majority has stored the outcome.
 	SettleMs      float64 `protobuf:"fixed64,13,opt,name=settle_ms,json=settleMs,proto3" json:"settle_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -14578,8 +14575,8 @@ func (x *Key) GetPreviousUntil() *timestamppb.Timestamp {
 type CreateKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Cluster selects the keys of the whole cluster instead of those of the call's namespace. They
-	// may have admin, monitor or read.
+	// Cluster selects the cluster-wide keys instead of the keys of the call's namespace. Cluster-wide keys may have the
+	// permissions admin, monitor and read.
 	Cluster bool    `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Grant   *Grant  `protobuf:"bytes,3,opt,name=grant,proto3" json:"grant,omitempty"`
 	Limits  *Limits `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
@@ -15213,23 +15210,23 @@ func (x *ListKeysResponse) GetCursor() string {
 	return ""
 }
 
-// ConsoleSession says who a caller is, and what the caller may do.
+// ConsoleSession describes a caller's identity and permissions.
 type ConsoleSession struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Key is the name of the caller's key. It is empty for a caller without a key.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// Namespace is the only namespace that the key reaches. It is empty if the caller reaches the whole cluster.
+	// Namespace is the only namespace that the key may access. It is empty if the caller may access the whole cluster.
 	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// Allow lists all permissions that the caller has, including those that admin implies.
 	Allow []string `protobuf:"bytes,3,rep,name=allow,proto3" json:"allow,omitempty"`
 	// Repos has the patterns of the repositories that the caller may publish to and read. Empty means all.
 	Repos []string `protobuf:"bytes,4,rep,name=repos,proto3" json:"repos,omitempty"`
-	// Groups has the patterns of the groups that the caller may work for. Empty means all, if allow has work.
+	// Groups has the patterns of the groups that the caller may work for. With the work permission, empty means all groups.
 	Groups []string `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Operations names the routes that the caller's permissions allow, by their operationId. A request is still
-	// refused if it names a namespace, repository or group that the key does not reach.
+	// refused if it names a namespace, repository or group that the key may not access.
 	Operations []string `protobuf:"bytes,6,rep,name=operations,proto3" json:"operations,omitempty"`
-	// ExpiresAt is the end of the console session, or of its key if that is earlier. It is absent without a session.
+	// ExpiresAt is when the console session or its key expires, whichever is earlier. It is absent without a session.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// KeysRequired is true if calls without a key are refused.
 	KeysRequired bool `protobuf:"varint,8,opt,name=keys_required,json=keysRequired,proto3" json:"keys_required,omitempty"`
@@ -15237,9 +15234,9 @@ type ConsoleSession struct {
 	Cluster string `protobuf:"bytes,9,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	// Node is the name of the node that answers.
 	Node string `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`
-	// Version is that node's version.
+	// Version is the version of the node that answers.
 	Version string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`
-	// Now is the time on that node's clock.
+	// Now is the current time on the node that answers.
 	Now           *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -15743,7 +15740,7 @@ func (x *AuditRecord) GetCount() uint64 {
 // CallSpec says who may make a call, how the node treats it, and how it is reached over HTTP.
 type CallSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name is set only in other_call. Otherwise it is the method's name.
+	// Name is set only in other_call. A method's call is named after the method.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Action names the call in refusals and in the audit.
 	Action string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
@@ -15833,14 +15830,14 @@ func (x *CallSpec) GetRoute() []*HttpRoute {
 type HttpRoute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Http has the method, the path and the URL parameters, as in "GET /v1/groups/{group}/dead?limit&cursor".
-	// {repo} sets repo_id. {packet} and the parameter by set sequence or packet_id. Any other variable or
-	// parameter sets the field of its name; a variable without such a field sets name. A parameter with a
+	// {repo} sets repo_id. {packet} sets sequence or packet_id, depending on the parameter `by`. Any other variable or
+	// parameter sets the field with the same name. A variable without such a field sets the field `name`. A parameter with a
 	// value, such as erase=true, selects this route among those with the same method and path.
 	Http string `protobuf:"bytes,1,opt,name=http,proto3" json:"http,omitempty"`
 	// Name and doc replace the method's name and comment.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Doc  string `protobuf:"bytes,3,opt,name=doc,proto3" json:"doc,omitempty"`
-	// Request and response name messages that replace those of the method.
+	// Request and response name the route's message types, if they differ from the method's types.
 	Request  string         `protobuf:"bytes,4,opt,name=request,proto3" json:"request,omitempty"`
 	Response string         `protobuf:"bytes,5,opt,name=response,proto3" json:"response,omitempty"`
 	Body     HttpRoute_Body `protobuf:"varint,6,opt,name=body,proto3,enum=waystation.v1.HttpRoute_Body" json:"body,omitempty"`
@@ -15987,27 +15984,27 @@ func (x *HttpRoute) GetHeaders() []*HttpRoute_Header {
 type JsonField struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shown JsonField_Shown        `protobuf:"varint,1,opt,name=shown,proto3,enum=waystation.v1.JsonField_Shown" json:"shown,omitempty"`
-	// OnlyWith hides the key while this other field is empty.
+	// OnlyWith names another field. This field's key is hidden while the named field is empty.
 	OnlyWith string `protobuf:"bytes,2,opt,name=only_with,json=onlyWith,proto3" json:"only_with,omitempty"`
-	// After moves the key behind this other key.
+	// After names the key that this field's key follows in the output.
 	After string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
-	// Inline puts the keys of the field's message in place of its own. With UNLESS_EMPTY, they are hidden
-	// while the field is not set.
+	// Inline writes the keys of the field's message directly into the outer object. With UNLESS_EMPTY, these keys are
+	// hidden while the field is not set.
 	Inline bool `protobuf:"varint,4,opt,name=inline,proto3" json:"inline,omitempty"`
-	// Only names the keys of the field's message that a response has, separated by spaces.
+	// Only limits a response to the listed keys of the field's message. The names are separated by spaces.
 	Only   string           `protobuf:"bytes,5,opt,name=only,proto3" json:"only,omitempty"`
 	Format JsonField_Format `protobuf:"varint,6,opt,name=format,proto3,enum=waystation.v1.JsonField_Format" json:"format,omitempty"`
-	// ReadOnly is refused in a request.
+	// ReadOnly marks a field that a request must not contain.
 	ReadOnly bool `protobuf:"varint,7,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// Parameter is the field's name in a URL.
 	Parameter string `protobuf:"bytes,8,opt,name=parameter,proto3" json:"parameter,omitempty"`
-	// IfEmpty refuses an empty value in a body, which is often a script's unset variable. It is the remedy.
+	// IfEmpty makes an empty value in a body an error, with this text as the remedy. This catches unset variables in scripts.
 	IfEmpty string `protobuf:"bytes,9,opt,name=if_empty,json=ifEmpty,proto3" json:"if_empty,omitempty"`
-	// IfMissing refuses a URL without the parameter. It is the remedy.
+	// IfMissing makes the URL parameter required. The error for a missing parameter has this text as the remedy.
 	IfMissing string `protobuf:"bytes,10,opt,name=if_missing,json=ifMissing,proto3" json:"if_missing,omitempty"`
-	// EmptyMeans replaces an empty list in a body, or an empty URL parameter.
+	// EmptyMeans is the value to use for an empty list in a body, or for an empty URL parameter.
 	EmptyMeans string `protobuf:"bytes,11,opt,name=empty_means,json=emptyMeans,proto3" json:"empty_means,omitempty"`
-	// Period names a duration that a request may give together with this number, as in "50/m".
+	// Period names the field that holds this rate's period. A request may set both fields at once, as in "50/m".
 	Period        string `protobuf:"bytes,12,opt,name=period,proto3" json:"period,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -16137,7 +16134,7 @@ type JsonKey struct {
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
 	// FromRequest names a string field of the request. Such a key comes first.
 	FromRequest string `protobuf:"bytes,4,opt,name=from_request,json=fromRequest,proto3" json:"from_request,omitempty"`
-	// RequestOnly keys are accepted in requests, and all others are shown in responses.
+	// RequestOnly marks a key that appears only in requests. By default, a key appears only in responses.
 	RequestOnly bool `protobuf:"varint,5,opt,name=request_only,json=requestOnly,proto3" json:"request_only,omitempty"`
 	// Shown and after are as in JsonField.
 	Shown         JsonField_Shown `protobuf:"varint,6,opt,name=shown,proto3,enum=waystation.v1.JsonField_Shown" json:"shown,omitempty"`
@@ -16232,28 +16229,27 @@ type Setting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Help is the flag's help. A word between backquotes stands for the value.
 	Help string `protobuf:"bytes,1,opt,name=help,proto3" json:"help,omitempty"`
-	// Flag replaces the field's name, with dashes, as the flag's name. If it is empty, there is no flag.
+	// Flag overrides the flag's name, which by default is the field's name with dashes. An empty string means no flag.
 	Flag *string `protobuf:"bytes,2,opt,name=flag,proto3,oneof" json:"flag,omitempty"`
 	// Label names the setting's row in a table. Without it, the setting has no row of its own.
 	Label string `protobuf:"bytes,3,opt,name=label,proto3" json:"label,omitempty"`
-	// After moves the flag and the row behind those of this earlier field.
+	// After names an earlier field. This setting's flag and table row are listed directly after that field.
 	After string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
-	// Min and max are the limits, written as a refusal quotes them. Max limits the length of a text. Without
+	// Min and max are the limits, written as they appear in error messages. For a text, max limits the length. Without
 	// max, the value is not checked.
 	Min string `protobuf:"bytes,5,opt,name=min,proto3" json:"min,omitempty"`
 	Max string `protobuf:"bytes,6,opt,name=max,proto3" json:"max,omitempty"`
-	// Unit follows the limits in a refusal.
+	// Unit is printed after the limits in an error message.
 	Unit string `protobuf:"bytes,7,opt,name=unit,proto3" json:"unit,omitempty"`
-	// Zero admits 0 even below min. Unless it is empty, it says in a refusal what 0 stands for.
+	// Zero, if present, allows the value 0 even below min. Error messages use its text, if any, to explain the meaning of 0.
 	Zero *string `protobuf:"bytes,8,opt,name=zero,proto3,oneof" json:"zero,omitempty"`
-	// Choices are the valid texts, in the order of the numbers by which they are stored. Case is ignored.
+	// Choices lists the valid texts. A choice is stored as its index in this list. Case is ignored.
 	Choices []string `protobuf:"bytes,9,rep,name=choices,proto3" json:"choices,omitempty"`
-	// RemovedBy is a word that the flag takes for 0.
+	// RemovedBy is a word that the flag accepts as another spelling of 0.
 	RemovedBy string `protobuf:"bytes,10,opt,name=removed_by,json=removedBy,proto3" json:"removed_by,omitempty"`
-	// Fixed settings cannot change after the creation.
+	// Fixed marks a setting that cannot be changed after its object is created.
 	Fixed bool `protobuf:"varint,11,opt,name=fixed,proto3" json:"fixed,omitempty"`
-	// FeatureLevel is the level that a cluster needs for a value other than 0, and feature names that use in
-	// the refusal.
+	// FeatureLevel is the level that a cluster needs for a value other than 0. Feature is the feature's name in the error message.
 	FeatureLevel  uint32 `protobuf:"varint,12,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	Feature       string `protobuf:"bytes,13,opt,name=feature,proto3" json:"feature,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -16438,7 +16434,7 @@ func (x *HttpRoute_Header) GetDoc() string {
 type HttpRoute_Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Data names the message that the event has as JSON.
+	// Data names the message type of the event's JSON data.
 	Data          string `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	Doc           string `protobuf:"bytes,3,opt,name=doc,proto3" json:"doc,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -16549,7 +16545,7 @@ var file_waystation_v1_waystation_proto_extTypes = []protoimpl.ExtensionInfo{
 
 // Extension fields to descriptorpb.ServiceOptions.
 var (
-	// OtherCall describes a call on the public ports that is no method of the service.
+	// OtherCall describes a call on the public ports that is not a method of this service.
 	//
 	// repeated waystation.v1.CallSpec other_call = 51000;
 	E_OtherCall = &file_waystation_v1_waystation_proto_extTypes[0]
@@ -16557,7 +16553,7 @@ var (
 
 // Extension fields to descriptorpb.MethodOptions.
 var (
-	// Call describes a method. A method without it is refused.
+	// Call describes a method. A node refuses calls to a method without this option.
 	//
 	// optional waystation.v1.CallSpec call = 51001;
 	E_Call = &file_waystation_v1_waystation_proto_extTypes[1]
@@ -16569,7 +16565,7 @@ var (
 	//
 	// repeated waystation.v1.JsonKey json_key = 51002;
 	E_JsonKey = &file_waystation_v1_waystation_proto_extTypes[2]
-	// JsonIgnoresNull makes null in a request leave a setting unchanged. Otherwise null is the empty value.
+	// JsonIgnoresNull means that a null in a request leaves a setting unchanged. By default, null sets the empty value.
 	//
 	// optional bool json_ignores_null = 51003;
 	E_JsonIgnoresNull = &file_waystation_v1_waystation_proto_extTypes[3]

@@ -95,7 +95,7 @@ const (
 // Waystation stores packets durably, deduplicates them, and delivers them in order per repository.
 // Any node accepts any call.
 //
-// The metadata waystation-namespace names the namespace of a call. Without it, that is the namespace
+// The metadata waystation-namespace names the namespace of a call. The default is the namespace
 // of the call's key, or "default". The metadata authorization has the key, as "Bearer KEY".
 //
 // Errors are gRPC statuses. A status about one field carries a google.rpc.BadRequest. A status that
@@ -128,8 +128,8 @@ type WaystationClient interface {
 	GetResult(ctx context.Context, in *GetResultRequest, opts ...grpc.CallOption) (*GetResultResponse, error)
 	// WriteOutput appends to the live output of a leased packet, and returns once that is durable.
 	WriteOutput(ctx context.Context, in *WriteOutputRequest, opts ...grpc.CallOption) (*WriteOutputResponse, error)
-	// ReadOutput returns the live output of a packet's latest attempt that the reader does not have yet, or
-	// waits for it. Repeat the call until the response has the outcome.
+	// ReadOutput returns the unread live output of a packet's latest attempt, or waits for more output. Repeat the call
+	// until the response has the outcome.
 	ReadOutput(ctx context.Context, in *ReadOutputRequest, opts ...grpc.CallOption) (*ReadOutputResponse, error)
 	// LookupPacket returns one packet and its state in each group.
 	LookupPacket(ctx context.Context, in *LookupPacketRequest, opts ...grpc.CallOption) (*LookupPacketResponse, error)
@@ -138,11 +138,11 @@ type WaystationClient interface {
 	// ReadLane returns the states of consecutive packets of a repository in one group, without their contents.
 	// Ids, kinds and errors need the permission read for the repository.
 	ReadLane(ctx context.Context, in *ReadLaneRequest, opts ...grpc.CallOption) (*ReadLaneResponse, error)
-	// SearchRepositories finds repositories by name, or by the id of a packet, in the order of their names. It
-	// includes those without stored packets. Each call is one bounded step, and may return a cursor without matches.
+	// SearchRepositories finds repositories by name or by packet id, including repositories without stored packets.
+	// Matches are sorted by name. Each call does a limited amount of work, so it may return a cursor but no matches.
 	SearchRepositories(ctx context.Context, in *SearchRepositoriesRequest, opts ...grpc.CallOption) (*SearchRepositoriesResponse, error)
-	// SearchPackets finds a text in one repository's stored packets, including its dead letters, lowest sequence
-	// first. Each call is one bounded step, and may return a cursor without matches.
+	// SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence first. Each call
+	// does a limited amount of work, so it may return a cursor but no matches.
 	SearchPackets(ctx context.Context, in *SearchPacketsRequest, opts ...grpc.CallOption) (*SearchPacketsResponse, error)
 	// OpenProducer returns the next epoch of a stable producer name. Packets of older epochs are then
 	// refused with FENCED.
@@ -157,8 +157,8 @@ type WaystationClient interface {
 	UnparkRepository(ctx context.Context, in *UnparkRepositoryRequest, opts ...grpc.CallOption) (*UnparkRepositoryResponse, error)
 	// ListDeadLetters returns a group's dead letters, lowest sequence first.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
-	// CountDeadLetters counts a group's dead letters by reason and error. Each call is one bounded step: repeat
-	// it with the cursor, and add up the answers.
+	// CountDeadLetters counts a group's dead letters by reason and error. Each call examines a limited number of them.
+	// Repeat the call with the cursor, and add up the counts.
 	CountDeadLetters(ctx context.Context, in *CountDeadLettersRequest, opts ...grpc.CallOption) (*CountDeadLettersResponse, error)
 	// RedriveDeadLetters queues dead letters again, in order. A dead letter that blocks its
 	// repository keeps its sequence. Any other gets a new sequence after the repository's last
@@ -175,8 +175,8 @@ type WaystationClient interface {
 	// still needs. It returns once no partition serves the group; the data is removed in the
 	// background. The name may be reused for a new group.
 	DeleteGroup(ctx context.Context, in *DeleteGroupRequest, opts ...grpc.CallOption) (*DeleteGroupResponse, error)
-	// ListGroups returns all groups, sorted by name. With by, contains, limit or offset it returns one page of them,
-	// with their counts and flow, which may be a few seconds old.
+	// ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it returns one page.
+	// A page includes each group's counts and flow, which may be a few seconds old.
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
 	// GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its demand.
 	GetGroupHistory(ctx context.Context, in *GetGroupHistoryRequest, opts ...grpc.CallOption) (*GetGroupHistoryResponse, error)
@@ -189,10 +189,10 @@ type WaystationClient interface {
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(ctx context.Context, in *ListRepositoriesRequest, opts ...grpc.CallOption) (*ListRepositoriesResponse, error)
-	// ListStuckRepositories returns a group's repositories that do not move by themselves, and why. It reads
-	// indexes, so its cost does not depend on the number of repositories.
+	// ListStuckRepositories returns the repositories in which a group makes no progress without intervention, and the
+	// causes. It reads indexes, so its cost does not depend on the number of repositories.
 	ListStuckRepositories(ctx context.Context, in *ListStuckRepositoriesRequest, opts ...grpc.CallOption) (*ListStuckRepositoriesResponse, error)
-	// CancelPacket withdraws a packet from all groups that have not settled it, or from one. A lease on it ends.
+	// CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their leases on the packet end.
 	CancelPacket(ctx context.Context, in *CancelPacketRequest, opts ...grpc.CallOption) (*CancelPacketResponse, error)
 	// ErasePacket cancels a packet, and removes its content, results and dead letters from the disks of
 	// all replicas. It may be repeated until the response says that all have confirmed.
@@ -228,12 +228,11 @@ type WaystationClient interface {
 	// ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each node
 	// remembers up to ten repositories of each group, and forgets them when it restarts.
 	ListSlowPackets(ctx context.Context, in *ListSlowPacketsRequest, opts ...grpc.CallOption) (*ListSlowPacketsResponse, error)
-	// ListFindings returns what needs attention, worst first. A key of the whole cluster gets the findings of the
-	// nodes and of all namespaces, and a namespace's key those that concern its namespace. The call also
-	// succeeds while nodes are away, and then says what is unknown.
+	// ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the nodes and of all
+	// namespaces. A namespace's key gets only the findings that concern its namespace. If nodes are unreachable, the call
+	// still succeeds, and lists the checks that it could not make.
 	ListFindings(ctx context.Context, in *ListFindingsRequest, opts ...grpc.CallOption) (*ListFindingsResponse, error)
-	// GetFigures returns the traffic and the latencies of the last hour: those of the cluster, or for a
-	// namespace's key those of its namespace.
+	// GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only the figures of its namespace.
 	GetFigures(ctx context.Context, in *GetFiguresRequest, opts ...grpc.CallOption) (*GetFiguresResponse, error)
 	// DescribeCluster returns the cluster's nodes and partitions.
 	DescribeCluster(ctx context.Context, in *DescribeClusterRequest, opts ...grpc.CallOption) (*DescribeClusterResponse, error)
@@ -242,7 +241,7 @@ type WaystationClient interface {
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
 	// RemoveNode permanently removes a node from the cluster.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
-	// PreferZones sets the zones in which the leaders should stand. It returns once the setting is
+	// PreferZones sets the preferred zones for the leaders. It returns once the setting is
 	// recorded, before the leaders have moved. DescribeCluster shows the setting.
 	PreferZones(ctx context.Context, in *PreferZonesRequest, opts ...grpc.CallOption) (*PreferZonesResponse, error)
 	// DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
@@ -270,7 +269,7 @@ type WaystationClient interface {
 	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
 	// RequireKeys sets whether all nodes refuse calls without a key.
 	RequireKeys(ctx context.Context, in *RequireKeysRequest, opts ...grpc.CallOption) (*RequireKeysResponse, error)
-	// ListAudit lists who changed what, by default oldest first.
+	// ListAudit lists the audit records, by default oldest first.
 	ListAudit(ctx context.Context, in *ListAuditRequest, opts ...grpc.CallOption) (*ListAuditResponse, error)
 }
 
@@ -944,7 +943,7 @@ func (c *waystationClient) ListAudit(ctx context.Context, in *ListAuditRequest, 
 // Waystation stores packets durably, deduplicates them, and delivers them in order per repository.
 // Any node accepts any call.
 //
-// The metadata waystation-namespace names the namespace of a call. Without it, that is the namespace
+// The metadata waystation-namespace names the namespace of a call. The default is the namespace
 // of the call's key, or "default". The metadata authorization has the key, as "Bearer KEY".
 //
 // Errors are gRPC statuses. A status about one field carries a google.rpc.BadRequest. A status that
@@ -977,8 +976,8 @@ type WaystationServer interface {
 	GetResult(context.Context, *GetResultRequest) (*GetResultResponse, error)
 	// WriteOutput appends to the live output of a leased packet, and returns once that is durable.
 	WriteOutput(context.Context, *WriteOutputRequest) (*WriteOutputResponse, error)
-	// ReadOutput returns the live output of a packet's latest attempt that the reader does not have yet, or
-	// waits for it. Repeat the call until the response has the outcome.
+	// ReadOutput returns the unread live output of a packet's latest attempt, or waits for more output. Repeat the call
+	// until the response has the outcome.
 	ReadOutput(context.Context, *ReadOutputRequest) (*ReadOutputResponse, error)
 	// LookupPacket returns one packet and its state in each group.
 	LookupPacket(context.Context, *LookupPacketRequest) (*LookupPacketResponse, error)
@@ -987,11 +986,11 @@ type WaystationServer interface {
 	// ReadLane returns the states of consecutive packets of a repository in one group, without their contents.
 	// Ids, kinds and errors need the permission read for the repository.
 	ReadLane(context.Context, *ReadLaneRequest) (*ReadLaneResponse, error)
-	// SearchRepositories finds repositories by name, or by the id of a packet, in the order of their names. It
-	// includes those without stored packets. Each call is one bounded step, and may return a cursor without matches.
+	// SearchRepositories finds repositories by name or by packet id, including repositories without stored packets.
+	// Matches are sorted by name. Each call does a limited amount of work, so it may return a cursor but no matches.
 	SearchRepositories(context.Context, *SearchRepositoriesRequest) (*SearchRepositoriesResponse, error)
-	// SearchPackets finds a text in one repository's stored packets, including its dead letters, lowest sequence
-	// first. Each call is one bounded step, and may return a cursor without matches.
+	// SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence first. Each call
+	// does a limited amount of work, so it may return a cursor but no matches.
 	SearchPackets(context.Context, *SearchPacketsRequest) (*SearchPacketsResponse, error)
 	// OpenProducer returns the next epoch of a stable producer name. Packets of older epochs are then
 	// refused with FENCED.
@@ -1006,8 +1005,8 @@ type WaystationServer interface {
 	UnparkRepository(context.Context, *UnparkRepositoryRequest) (*UnparkRepositoryResponse, error)
 	// ListDeadLetters returns a group's dead letters, lowest sequence first.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
-	// CountDeadLetters counts a group's dead letters by reason and error. Each call is one bounded step: repeat
-	// it with the cursor, and add up the answers.
+	// CountDeadLetters counts a group's dead letters by reason and error. Each call examines a limited number of them.
+	// Repeat the call with the cursor, and add up the counts.
 	CountDeadLetters(context.Context, *CountDeadLettersRequest) (*CountDeadLettersResponse, error)
 	// RedriveDeadLetters queues dead letters again, in order. A dead letter that blocks its
 	// repository keeps its sequence. Any other gets a new sequence after the repository's last
@@ -1024,8 +1023,8 @@ type WaystationServer interface {
 	// still needs. It returns once no partition serves the group; the data is removed in the
 	// background. The name may be reused for a new group.
 	DeleteGroup(context.Context, *DeleteGroupRequest) (*DeleteGroupResponse, error)
-	// ListGroups returns all groups, sorted by name. With by, contains, limit or offset it returns one page of them,
-	// with their counts and flow, which may be a few seconds old.
+	// ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it returns one page.
+	// A page includes each group's counts and flow, which may be a few seconds old.
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
 	// GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its demand.
 	GetGroupHistory(context.Context, *GetGroupHistoryRequest) (*GetGroupHistoryResponse, error)
@@ -1038,10 +1037,10 @@ type WaystationServer interface {
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(context.Context, *ListRepositoriesRequest) (*ListRepositoriesResponse, error)
-	// ListStuckRepositories returns a group's repositories that do not move by themselves, and why. It reads
-	// indexes, so its cost does not depend on the number of repositories.
+	// ListStuckRepositories returns the repositories in which a group makes no progress without intervention, and the
+	// causes. It reads indexes, so its cost does not depend on the number of repositories.
 	ListStuckRepositories(context.Context, *ListStuckRepositoriesRequest) (*ListStuckRepositoriesResponse, error)
-	// CancelPacket withdraws a packet from all groups that have not settled it, or from one. A lease on it ends.
+	// CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their leases on the packet end.
 	CancelPacket(context.Context, *CancelPacketRequest) (*CancelPacketResponse, error)
 	// ErasePacket cancels a packet, and removes its content, results and dead letters from the disks of
 	// all replicas. It may be repeated until the response says that all have confirmed.
@@ -1077,12 +1076,11 @@ type WaystationServer interface {
 	// ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each node
 	// remembers up to ten repositories of each group, and forgets them when it restarts.
 	ListSlowPackets(context.Context, *ListSlowPacketsRequest) (*ListSlowPacketsResponse, error)
-	// ListFindings returns what needs attention, worst first. A key of the whole cluster gets the findings of the
-	// nodes and of all namespaces, and a namespace's key those that concern its namespace. The call also
-	// succeeds while nodes are away, and then says what is unknown.
+	// ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the nodes and of all
+	// namespaces. A namespace's key gets only the findings that concern its namespace. If nodes are unreachable, the call
+	// still succeeds, and lists the checks that it could not make.
 	ListFindings(context.Context, *ListFindingsRequest) (*ListFindingsResponse, error)
-	// GetFigures returns the traffic and the latencies of the last hour: those of the cluster, or for a
-	// namespace's key those of its namespace.
+	// GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only the figures of its namespace.
 	GetFigures(context.Context, *GetFiguresRequest) (*GetFiguresResponse, error)
 	// DescribeCluster returns the cluster's nodes and partitions.
 	DescribeCluster(context.Context, *DescribeClusterRequest) (*DescribeClusterResponse, error)
@@ -1091,7 +1089,7 @@ type WaystationServer interface {
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
 	// RemoveNode permanently removes a node from the cluster.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
-	// PreferZones sets the zones in which the leaders should stand. It returns once the setting is
+	// PreferZones sets the preferred zones for the leaders. It returns once the setting is
 	// recorded, before the leaders have moved. DescribeCluster shows the setting.
 	PreferZones(context.Context, *PreferZonesRequest) (*PreferZonesResponse, error)
 	// DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
@@ -1119,7 +1117,7 @@ type WaystationServer interface {
 	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
 	// RequireKeys sets whether all nodes refuse calls without a key.
 	RequireKeys(context.Context, *RequireKeysRequest) (*RequireKeysResponse, error)
-	// ListAudit lists who changed what, by default oldest first.
+	// ListAudit lists the audit records, by default oldest first.
 	ListAudit(context.Context, *ListAuditRequest) (*ListAuditResponse, error)
 	mustEmbedUnimplementedWaystationServer()
 }

@@ -43,7 +43,7 @@ class LookupPacketResponse(TypedDict):
     traceparent: NotRequired[str]
     """Traceparent is a W3C Trace Context header value, at most 128 bytes."""
     cost: NotRequired[int]
-    """Cost is what the packet is expected to use of a group's budget; 0 counts as 1."""
+    """Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1."""
     unordered: NotRequired[bool]
     """Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
     derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
@@ -51,12 +51,13 @@ class LookupPacketResponse(TypedDict):
     id_by_content: NotRequired[bool]
     """IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth counts the settlements through which the packet descends from a sent one: see Settlement.next. The
-    relay sets it."""
+    """Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
+    relay sets this field."""
     accepted_at: NotRequired[datetime]
     groups: list[PacketState]
     unordered_repo_id: NotRequired[str]
-    """UnorderedRepoID is set if the id belongs to an unordered packet. The sequence counts in this repository."""
+    """UnorderedRepoID is set only for an unordered packet. It names the repository to which the sequence
+    belongs."""
     preview: NotRequired[ContentPreview]
     """Preview is set if it was requested and the packet is stored. The packet's content is then empty."""
 
@@ -90,7 +91,7 @@ class PacketState(TypedDict):
     """Failures are as in DeadLetter, while the packet is unsettled or dead. Only a request with preview gets
     them."""
     result_bytes: NotRequired[int]
-    """ResultBytes is the size of the whole result, if preview has cut it."""
+    """ResultBytes is the size of the whole result. It is set only if the result was shortened for a preview."""
 
 
 class Failure(TypedDict):
@@ -110,7 +111,7 @@ class ContentPreview(TypedDict):
     data: bytes
     """Data is decompressed, unless error is set."""
     truncated: bool
-    """Truncated is true if the content continues after data."""
+    """Truncated is true if the content is longer than the preview."""
     stored_bytes: int
     """StoredBytes is the size of the whole content as it was sent."""
     error: NotRequired[str]
@@ -153,7 +154,7 @@ class StoredPacket(TypedDict):
     traceparent: NotRequired[str]
     """Traceparent is a W3C Trace Context header value, at most 128 bytes."""
     cost: NotRequired[int]
-    """Cost is what the packet is expected to use of a group's budget; 0 counts as 1."""
+    """Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1."""
     unordered: NotRequired[bool]
     """Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
     derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
@@ -161,25 +162,28 @@ class StoredPacket(TypedDict):
     id_by_content: NotRequired[bool]
     """IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth counts the settlements through which the packet descends from a sent one: see Settlement.next. The
-    relay sets it."""
+    """Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
+    relay sets this field."""
     accepted_at: datetime
 
 
 class ReadLaneResponse(TypedDict):
     """An object of the API."""
     packets: list[LanePacket]
-    """Packets has one element for each sequence. A page ends early where a restore has made the sequences jump."""
+    """Packets has one element for each sequence. A page ends early at a gap in the sequences, which a restore
+    can cause."""
     head: int
     """Head is the sequence of the repository's newest packet."""
     next: int
     """Next is the packet that is leased, blocks the lane or will be delivered first; 0 if there is none."""
     now: NotRequired[datetime]
-    """Now is the cluster's time, by which the packets' times count."""
+    """Now is the cluster's current time. The packets' times use the same clock."""
     earlier: int
-    """Earlier and later are the values of from for the neighbouring pages; 0 if there is none."""
+    """Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such
+    page."""
     later: int
-    """Earlier and later are the values of from for the neighbouring pages; 0 if there is none."""
+    """Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such
+    page."""
 
 
 LanePacket = TypedDict("LanePacket", {
@@ -208,7 +212,7 @@ class SearchRepositoriesResponse(TypedDict):
     cursor: str
     """Cursor continues the search. It is empty at the end."""
     unanswered: NotRequired[list[int]]
-    """Unanswered lists the partitions that this step has not searched."""
+    """Unanswered lists the partitions that this call could not search."""
 
 
 class RepositoryMatch(TypedDict):
@@ -219,7 +223,7 @@ class RepositoryMatch(TypedDict):
     backlog: int
     """Head and backlog are as in GetRepositoryResponse."""
     sequence: NotRequired[int]
-    """Sequence is that of the packet with the requested id."""
+    """Sequence is the sequence of the packet with the requested id."""
 
 
 class SearchPacketsResponse(TypedDict):
@@ -228,12 +232,12 @@ class SearchPacketsResponse(TypedDict):
     cursor: str
     """Cursor continues the search. It is empty at the end."""
     through: int
-    """Through is the sequence up to which the search has come, and head that of the repository's newest packet."""
+    """Through is the last sequence searched so far. Head is the sequence of the repository's newest packet."""
     head: int
     searched: int
-    """Searched counts the packets of this step."""
+    """Searched counts the packets that this call has searched."""
     incomplete: NotRequired[int]
-    """Incomplete counts those of them whose content was not searched to its end, because it is damaged, or
+    """Incomplete counts the packets that were searched only in part, because their content is damaged, or
     larger than 64 MiB when decompressed."""
 
 
@@ -338,7 +342,7 @@ class ListDeadLettersResponse(TypedDict):
     lines: NotRequired[str]
     """Lines has the page's dead letters with their contents, as `dead export` writes them."""
     missing: NotRequired[int]
-    """Missing counts the dead letters that lines lacks, because their contents are no longer stored."""
+    """Missing counts the dead letters that were not exported, because their contents are no longer stored."""
 
 
 class DeadLetter(TypedDict):
@@ -366,16 +370,16 @@ class DeadLetter(TypedDict):
 class CountDeadLettersResponse(TypedDict):
     """An object of the API."""
     count: int
-    """Count is the number of selected dead letters in this step."""
+    """Count is the number of matching dead letters that this call has found."""
     error_groups: list[ErrorGroup]
-    """ErrorGroups has this step's 100 largest groups at most, largest first."""
+    """ErrorGroups has the largest error groups that this call has found: at most 100, largest first."""
     until: NotRequired[datetime]
-    """Until is the same in all steps. Pass it to a redrive, a discard or a list, which then leaves out the
+    """Until is the same in all responses of one count. Pass it to a redrive, a discard or a list to exclude the
     packets that became dead letters after the count began."""
     cursor: str
-    """Cursor selects the next step. It is empty after the last one."""
+    """Cursor continues the count in the next call. It is empty when the count is complete."""
     examined: int
-    """Examined counts the dead letters that this step has looked at."""
+    """Examined counts the dead letters that this call has examined."""
     unanswered: NotRequired[list[int]]
     """Unanswered lists the partitions whose dead letters are missing."""
 
@@ -393,11 +397,11 @@ class ErrorGroup(TypedDict):
     last_at: NotRequired[datetime]
     """FirstAt and last_at are when the first and the last packet became a dead letter."""
     repo_id: str
-    """RepoID, sequence and last_error are those of one example."""
+    """RepoID, sequence and last_error describe one dead letter of the error group, as an example."""
     sequence: int
-    """RepoID, sequence and last_error are those of one example."""
+    """RepoID, sequence and last_error describe one dead letter of the error group, as an example."""
     last_error: str
-    """RepoID, sequence and last_error are those of one example."""
+    """RepoID, sequence and last_error describe one dead letter of the error group, as an example."""
 
 
 class RedriveDeadLettersResponse(TypedDict):
@@ -440,8 +444,8 @@ class CreateGroupResponse(TypedDict):
     lease: float
     """Lease is how long a worker may hold a repository without a renewal."""
     max_batch: int
-    """MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond
-    it."""
+    """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+    grow beyond it."""
     order_policy: str
     """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
     strategy: str
@@ -450,8 +454,9 @@ class CreateGroupResponse(TypedDict):
     """TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet may
     first be delivered. Expired packets become dead letters of this group."""
     rate_limit: NotRequired[int]
-    """RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means no
-    limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m"."""
+    """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+    Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+    fields."""
     worker_rate: NotRequired[int]
     """WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
     slows down or fails gets fewer packets."""
@@ -467,14 +472,14 @@ class CreateGroupResponse(TypedDict):
     """Variant names the workers that get a share of the group's repositories. An empty string removes the
     variant. While none of its workers is connected, the other workers get all repositories."""
     variant_share: NotRequired[str]
-    """VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-    share only adds repositories."""
+    """VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+    chosen by name, so raising the share only adds repositories."""
     variant_match: NotRequired[str]
     """VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
     this metadata. Empty matches nothing."""
     variant_max_failures: NotRequired[str]
-    """VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-    failures. It is in hundredths of a percent; 0 means never."""
+    """VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+    in hundredths of a percent of the settlements; 0 means never."""
     variant_stopped: NotRequired[str]
     """VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
     one of the variant's settings restarts the variant."""
@@ -489,9 +494,10 @@ class CreateGroupResponse(TypedDict):
     """NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository
     has the same value. Empty delivers every packet."""
     debounce: NotRequired[float]
-    """Debounce delays a packet that has such a value until no later one has arrived for this long."""
+    """Debounce delays a packet until no later packet with the same newest_by value has arrived for this long."""
     debounce_max: NotRequired[float]
-    """DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound."""
+    """DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+    limit."""
     stop_superseded: NotRequired[bool]
     """StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged."""
     rate_period: NotRequired[float]
@@ -500,7 +506,7 @@ class CreateGroupResponse(TypedDict):
     """Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
     set like rate_limit."""
     budget_period: NotRequired[float]
-    """BudgetPeriod is like rate_period."""
+    """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
     """MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit."""
     counts: NotRequired[GroupCounts]
@@ -528,13 +534,13 @@ class GroupCounts(TypedDict):
     """Counting is true while a new start, a seek or a purge has not reached all repositories, so the numbers
     may still change."""
     limited_by: NotRequired[str]
-    """LimitedBy names what keeps ready packets from the workers: held, rate_limit, budget or max_in_flight."""
+    """LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or max_in_flight."""
     held_until: NotRequired[datetime]
     """HeldUntil is the end of a hold of the whole group: see Settlement.hold_group."""
     debounced: NotRequired[int]
-    """Debounced counts those of the delayed packets whose repository waits for the group's debounce."""
+    """Debounced counts the delayed packets whose repository waits for the group's debounce."""
     backing_off: NotRequired[int]
-    """BackingOff counts those of the delayed packets whose repository waits for a retry."""
+    """BackingOff counts the delayed packets whose repository waits for a retry."""
 
 
 class GroupFlow(TypedDict):
@@ -548,16 +554,17 @@ class GroupFlow(TypedDict):
     catch_up: NotRequired[float]
     """CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up."""
     rates: NotRequired[GroupRates]
-    """Rates is absent for some seconds after a start, and if for a minute some partition had no leader that
-    answers, or one of an older version."""
+    """Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's
+    leader was missing, did not answer, or ran an older version."""
     rate_used: int
-    """RateUsed and budget_used are the parts of rate_limit and budget that the current period has used, in
-    packets and in cost. They are 0 without that limit, or without rates."""
+    """RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
+    is not set, or if the field `rates` is absent."""
     budget_used: int
-    """RateUsed and budget_used are the parts of rate_limit and budget that the current period has used, in
-    packets and in cost. They are 0 without that limit, or without rates."""
+    """RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
+    is not set, or if the field `rates` is absent."""
     variants: NotRequired[list[VariantFlow]]
-    """Variants has the stable workers and then those of the variant, if the group has a variant."""
+    """Variants is set if the group has a variant. The first element describes the stable workers, and the
+    second the variant."""
     forecast: NotRequired[float]
     """Forecast is the highest demand that is expected in the next ten minutes: see GroupMinute.demand. It is
     absent until workers have done some of the group's packets."""
@@ -568,14 +575,15 @@ class GroupRates(TypedDict):
     arrived: float
     """Arrived counts the accepted packets that the group takes."""
     done: float
-    """Done is the group's speed."""
+    """Done counts the packets that were settled as done."""
     failed: float
     """Failed counts failed attempts and expired leases."""
     growth: float
-    """Growth is the change of the unsettled packets, whatever its cause. It is negative while they shrink."""
+    """Growth is the change in the number of unsettled packets, from any cause. It is negative while the backlog
+    shrinks."""
     packet_seconds: float
-    """PacketSeconds is the time that a worker holds a repository for each packet that it has done; 0: none was
-    done."""
+    """PacketSeconds is the mean time for which a worker holds a lease, per packet done. It is 0 if no packet
+    was done."""
 
 
 class VariantFlow(TypedDict):
@@ -591,12 +599,12 @@ class VariantFlow(TypedDict):
 class VariantFlowGroupRates(TypedDict):
     """Rates has only done, failed and packet_seconds."""
     done: float
-    """Done is the group's speed."""
+    """Done counts the packets that were settled as done."""
     failed: float
     """Failed counts failed attempts and expired leases."""
     packet_seconds: float
-    """PacketSeconds is the time that a worker holds a repository for each packet that it has done; 0: none was
-    done."""
+    """PacketSeconds is the mean time for which a worker holds a lease, per packet done. It is 0 if no packet
+    was done."""
 
 
 class UpdateGroupResponse(TypedDict):
@@ -616,8 +624,8 @@ class UpdateGroupResponse(TypedDict):
     lease: float
     """Lease is how long a worker may hold a repository without a renewal."""
     max_batch: int
-    """MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond
-    it."""
+    """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+    grow beyond it."""
     order_policy: str
     """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
     strategy: str
@@ -626,8 +634,9 @@ class UpdateGroupResponse(TypedDict):
     """TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet may
     first be delivered. Expired packets become dead letters of this group."""
     rate_limit: NotRequired[int]
-    """RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means no
-    limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m"."""
+    """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+    Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+    fields."""
     worker_rate: NotRequired[int]
     """WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
     slows down or fails gets fewer packets."""
@@ -643,14 +652,14 @@ class UpdateGroupResponse(TypedDict):
     """Variant names the workers that get a share of the group's repositories. An empty string removes the
     variant. While none of its workers is connected, the other workers get all repositories."""
     variant_share: NotRequired[str]
-    """VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-    share only adds repositories."""
+    """VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+    chosen by name, so raising the share only adds repositories."""
     variant_match: NotRequired[str]
     """VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
     this metadata. Empty matches nothing."""
     variant_max_failures: NotRequired[str]
-    """VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-    failures. It is in hundredths of a percent; 0 means never."""
+    """VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+    in hundredths of a percent of the settlements; 0 means never."""
     variant_stopped: NotRequired[str]
     """VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
     one of the variant's settings restarts the variant."""
@@ -665,9 +674,10 @@ class UpdateGroupResponse(TypedDict):
     """NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository
     has the same value. Empty delivers every packet."""
     debounce: NotRequired[float]
-    """Debounce delays a packet that has such a value until no later one has arrived for this long."""
+    """Debounce delays a packet until no later packet with the same newest_by value has arrived for this long."""
     debounce_max: NotRequired[float]
-    """DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound."""
+    """DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+    limit."""
     stop_superseded: NotRequired[bool]
     """StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged."""
     rate_period: NotRequired[float]
@@ -676,7 +686,7 @@ class UpdateGroupResponse(TypedDict):
     """Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
     set like rate_limit."""
     budget_period: NotRequired[float]
-    """BudgetPeriod is like rate_period."""
+    """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
     """MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit."""
     counts: NotRequired[GroupCounts]
@@ -684,17 +694,18 @@ class UpdateGroupResponse(TypedDict):
     flow: NotRequired[GroupFlow]
     """Flow is set in a page of ListGroups, and by GetGroupHistory."""
     resumed: NotRequired[Resumed]
-    """Resumed is set if the request had paused: false. Older nodes omit it, and end no hold."""
+    """Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold."""
 
 
 class Resumed(TypedDict):
-    """Resumed says what resuming a group has done."""
+    """Resumed describes the effects of resuming a group."""
     pause_ended: bool
     """PauseEnded is true if the group was paused."""
     hold_ended: bool
     """HoldEnded is true if the group was held, or was starting gradually after a hold."""
     held_until: NotRequired[datetime]
-    """HeldUntil is the end of a hold that continues, because the cluster is below feature level 13."""
+    """HeldUntil is when the group's hold expires. It is set if the hold could not be ended, which needs feature
+    level 13."""
 
 
 class DeleteGroupResponse(TypedDict):
@@ -707,7 +718,7 @@ class ListGroupsResponse(TypedDict):
     """An object of the API."""
     groups: list[Group]
     total: NotRequired[int]
-    """Total is set for a page. It counts the selected groups of all pages."""
+    """Total counts the matching groups on all pages. It is set only if a page was requested."""
     unanswered: NotRequired[list[int]]
     """Unanswered lists the partitions that are missing from the counts."""
 
@@ -729,8 +740,8 @@ class Group(TypedDict):
     lease: float
     """Lease is how long a worker may hold a repository without a renewal."""
     max_batch: int
-    """MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow beyond
-    it."""
+    """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+    grow beyond it."""
     order_policy: str
     """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
     strategy: str
@@ -739,8 +750,9 @@ class Group(TypedDict):
     """TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet may
     first be delivered. Expired packets become dead letters of this group."""
     rate_limit: NotRequired[int]
-    """RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means no
-    limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m"."""
+    """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+    Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+    fields."""
     worker_rate: NotRequired[int]
     """WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
     slows down or fails gets fewer packets."""
@@ -756,14 +768,14 @@ class Group(TypedDict):
     """Variant names the workers that get a share of the group's repositories. An empty string removes the
     variant. While none of its workers is connected, the other workers get all repositories."""
     variant_share: NotRequired[str]
-    """VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-    share only adds repositories."""
+    """VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+    chosen by name, so raising the share only adds repositories."""
     variant_match: NotRequired[str]
     """VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
     this metadata. Empty matches nothing."""
     variant_max_failures: NotRequired[str]
-    """VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-    failures. It is in hundredths of a percent; 0 means never."""
+    """VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+    in hundredths of a percent of the settlements; 0 means never."""
     variant_stopped: NotRequired[str]
     """VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
     one of the variant's settings restarts the variant."""
@@ -778,9 +790,10 @@ class Group(TypedDict):
     """NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository
     has the same value. Empty delivers every packet."""
     debounce: NotRequired[float]
-    """Debounce delays a packet that has such a value until no later one has arrived for this long."""
+    """Debounce delays a packet until no later packet with the same newest_by value has arrived for this long."""
     debounce_max: NotRequired[float]
-    """DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound."""
+    """DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+    limit."""
     stop_superseded: NotRequired[bool]
     """StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged."""
     rate_period: NotRequired[float]
@@ -789,7 +802,7 @@ class Group(TypedDict):
     """Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
     set like rate_limit."""
     budget_period: NotRequired[float]
-    """BudgetPeriod is like rate_period."""
+    """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
     """MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit."""
     counts: NotRequired[GroupCounts]
@@ -805,7 +818,8 @@ class GetGroupHistoryResponse(TypedDict):
     """Minutes has the last hour, oldest first, and ends with the minute in progress. A minute that was not
     measured is missing."""
     forecast: list[ForecastMinute]
-    """Forecast has ten minutes, from the one in progress. It is empty if group.flow.forecast is absent."""
+    """Forecast covers ten minutes, starting with the current minute. It is empty if group.flow.forecast is
+    absent."""
     unanswered: NotRequired[list[int]]
     """Unanswered lists the partitions that are missing from the counts."""
 
@@ -823,8 +837,8 @@ class GroupMinute(TypedDict):
     unsettled: float
     """Unsettled counts the packets that waited, were delayed or were in flight."""
     demand: NotRequired[float]
-    """Demand is the number of repositories that enough workers would have processed at once. It is absent for
-    the minute in progress, while the group is paused, and until workers have done some packets."""
+    """Demand is the number of repositories that would have been processed at once, given enough workers. It is
+    absent for the current minute, while the group is paused, and until workers have finished some packets."""
 
 
 class ForecastMinute(TypedDict):
@@ -885,9 +899,9 @@ class RepositorySummary(TypedDict):
 class ListStuckRepositoriesResponse(TypedDict):
     """An object of the API."""
     repos: list[StuckRepository]
-    """Repos has the oldest first. Those that only lack a worker come after all others."""
+    """Repos is sorted oldest first. Repositories that only lack a worker come last."""
     more: bool
-    """More is true if further repositories are stuck, or may be."""
+    """More is true if there may be more stuck repositories than are listed."""
     unanswered: NotRequired[list[int]]
     """Unanswered lists the partitions whose repositories are missing."""
 
@@ -903,7 +917,7 @@ class StuckRepository(TypedDict):
     sequence: int
     """Sequence is the packet that holds up the others, or the first dead letter; 0 if there is none."""
     waiting: int
-    """Waiting counts the unsettled packets, or the parked ones. With waiting_capped there may be more."""
+    """Waiting counts the unsettled or parked packets. If waiting_capped is true, the real number may be higher."""
     waiting_capped: NotRequired[bool]
     status: NotRequired[LaneStatus]
     """Status is as in GetRepository, except that its remedy is the command that gets the repository moving."""
@@ -943,10 +957,11 @@ class ErasePacketResponse(TypedDict):
     others: NotRequired[list[int]]
     """Others lists further packets with the same packet_id, which were erased too."""
     more_may_exist: NotRequired[bool]
-    """MoreMayExist is true if the repository stores too much to search all of it for such packets."""
+    """MoreMayExist is true if the repository is too large to search completely for packets with the same
+    packet_id."""
     unordered_repo_id: NotRequired[str]
-    """UnorderedRepoID is set if the id belongs to an unordered packet. Repeat the call with the id then:
-    sequence is 0, unless the repository itself also had a packet with that id."""
+    """UnorderedRepoID is set if the id belongs to an unordered packet. In that case, use the id to repeat the
+    call. The sequence is then 0, unless the requested repository also had an ordered packet with that id."""
 
 
 class CreateNamespaceResponse(TypedDict):
@@ -1116,16 +1131,16 @@ class CreateScheduleResponse(TypedDict):
     time_zone: str
     """TimeZone is a name of the IANA database; empty means UTC."""
     packet: ScheduleDefinitionCodePacket
-    """Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-    deliver_after, created_at, unordered or id_by_content."""
+    """Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+    position, deliver_after, created_at, unordered or id_by_content."""
     last_at: NotRequired[datetime]
     """LastAt is the last time for which a packet was published; absent if there is none or it is unknown."""
     next_at: NotRequired[datetime]
 
 
 class ScheduleDefinitionCodePacket(TypedDict):
-    """Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-    deliver_after, created_at, unordered or id_by_content."""
+    """Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+    position, deliver_after, created_at, unordered or id_by_content."""
     repo_id: str
     """RepoID names the repository, which is the ordering key: 1 to 512 bytes of UTF-8."""
     priority: str
@@ -1141,7 +1156,7 @@ class ScheduleDefinitionCodePacket(TypedDict):
     traceparent: NotRequired[str]
     """Traceparent is a W3C Trace Context header value, at most 128 bytes."""
     cost: NotRequired[int]
-    """Cost is what the packet is expected to use of a group's budget; 0 counts as 1."""
+    """Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1."""
 
 
 class CodePacketInput(TypedDict):
@@ -1172,7 +1187,7 @@ class CodePacketInput(TypedDict):
     """ContentCRC32C is the CRC-32C (Castagnoli) of content. The relay verifies it, and passes it on so that the
     worker can verify it too."""
     cost: NotRequired[int]
-    """Cost is what the packet is expected to use of a group's budget; 0 counts as 1."""
+    """Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1."""
     unordered: NotRequired[bool]
     """Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
     derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
@@ -1180,8 +1195,8 @@ class CodePacketInput(TypedDict):
     id_by_content: NotRequired[bool]
     """IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth counts the settlements through which the packet descends from a sent one: see Settlement.next. The
-    relay sets it."""
+    """Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
+    relay sets this field."""
     text: NotRequired[str]
     """Text replaces content with plain text."""
 
@@ -1209,8 +1224,8 @@ class UpdateScheduleResponse(TypedDict):
     time_zone: str
     """TimeZone is a name of the IANA database; empty means UTC."""
     packet: ScheduleDefinitionCodePacket
-    """Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-    deliver_after, created_at, unordered or id_by_content."""
+    """Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+    position, deliver_after, created_at, unordered or id_by_content."""
     last_at: NotRequired[datetime]
     """LastAt is the last time for which a packet was published; absent if there is none or it is unknown."""
     next_at: NotRequired[datetime]
@@ -1239,8 +1254,8 @@ class Schedule(TypedDict):
     time_zone: str
     """TimeZone is a name of the IANA database; empty means UTC."""
     packet: ScheduleDefinitionCodePacket
-    """Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-    deliver_after, created_at, unordered or id_by_content."""
+    """Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+    position, deliver_after, created_at, unordered or id_by_content."""
     last_at: NotRequired[datetime]
     """LastAt is the last time for which a packet was published; absent if there is none or it is unknown."""
     next_at: NotRequired[datetime]
@@ -1289,15 +1304,15 @@ class Worker(TypedDict):
     id: NotRequired[str]
     """Id is WorkOpen.worker. It distinguishes workers with the same name."""
     state: NotRequired[str]
-    """State is "healthy" if the worker takes packets: it is connected, or was a moment ago, and has missed
-    fewer than three heartbeats. It is "busy" if a handler blocks the worker's process, which keeps its
-    leases. Otherwise it is "draining", "breaker_open" or "unhealthy". Older nodes leave it empty."""
+    """State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets: it
+    is connected, or was a moment ago, and has missed fewer than three heartbeats. A busy worker's process is
+    blocked by a handler, but the worker keeps its leases. Older nodes leave this field empty."""
 
 
 class ListSlowPacketsResponse(TypedDict):
     """An object of the API."""
     packets: list[SlowPacket]
-    """Packets has the slowest first, and at most one for each repository and group."""
+    """Packets is sorted slowest first. It has at most one packet for each repository and group."""
     unanswered: list[str]
     """Unanswered names the nodes whose packets are missing."""
 
@@ -1317,14 +1332,16 @@ class SlowPacket(TypedDict):
     total_ms: float
     """TotalMs is the sum of the four stages."""
     commit_ms: NotRequired[float]
-    """CommitMs lasts from the arrival at the leader until a majority has stored the packet. It is the mean of
-    the packets that were stored together, and absent if the node does not remember it."""
+    """CommitMs is the time from the packet's arrival at the leader until a majority has stored it. The value is
+    the mean over the packets that were stored together. It is absent if the node has no record of it."""
     wait_ms: float
-    """WaitMs lasts until the attempt begins. It includes deliver_after, earlier attempts and their back-offs."""
+    """WaitMs is the time from the commit to the attempt's start. It includes deliver_after, earlier attempts
+    and their back-offs."""
     process_ms: float
-    """ProcessMs lasts until the worker's settlement arrives, or the lease expires."""
+    """ProcessMs is the time from the attempt's start until the worker's settlement arrives or the lease
+    expires."""
     settle_ms: float
-    """SettleMs lasts until a majority has stored the outcome."""
+    """SettleMs is the time from the attempt's end until a majority has stored the outcome."""
 
 
 class ListFindingsResponse(TypedDict):
@@ -1333,10 +1350,10 @@ class ListFindingsResponse(TypedDict):
     total: int
     """Total counts all findings, including those beyond the limit."""
     unknown: list[str]
-    """Unknown says in words what could not be checked. All is well only if this is empty too."""
+    """Unknown describes the checks that could not be made. Unless it is empty, findings may be missing."""
     checked_at: NotRequired[datetime]
-    """CheckedAt is when the nodes were asked. Callers share a check for two seconds, or up to ten if many
-    groups have work."""
+    """CheckedAt is when the nodes were asked. The result is cached for two seconds, or up to ten if many groups
+    have work."""
 
 
 class Finding(TypedDict):
@@ -1347,25 +1364,29 @@ class Finding(TypedDict):
     """Severity is critical, warning or notice. A notice is a state that somebody has chosen, or that ends by
     itself."""
     namespace: NotRequired[str]
-    """Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-    group's repositories have the same problem, repo_id is the one that has had it longest."""
+    """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
+    longest."""
     group: NotRequired[str]
-    """Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-    group's repositories have the same problem, repo_id is the one that has had it longest."""
+    """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
+    longest."""
     repo_id: NotRequired[str]
-    """Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-    group's repositories have the same problem, repo_id is the one that has had it longest."""
+    """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
+    longest."""
     node: NotRequired[str]
-    """Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-    group's repositories have the same problem, repo_id is the one that has had it longest."""
+    """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
+    longest."""
     title: str
     """Title says in a few words what is wrong, without naming the subject."""
     reason: str
     """Reason explains the finding, and remedy says what to do."""
     remedy: str
     command: NotRequired[str]
-    """Command mends the problem or shows more of it. It is quoted for a shell, has --namespace if that is
-    needed, and lacks the program's name."""
+    """Command fixes the problem or shows details. It is quoted for a shell, and includes --namespace if needed.
+    It does not include the program's name."""
     since: NotRequired[datetime]
     """Since is when the problem began; absent if that is unknown."""
 
@@ -1373,14 +1394,14 @@ class Finding(TypedDict):
 class GetFiguresResponse(TypedDict):
     """An object of the API."""
     points: list[FigurePoint]
-    """Points are sorted by time. A step for which no node has figures has no point."""
+    """Points are sorted by time. An interval is omitted if no node has figures for it."""
     step_ms: int
     """StepMs is the time that one point covers."""
     now: NotRequired[datetime]
     """Now is the cluster's time."""
     next_since: NotRequired[datetime]
-    """NextSince is the next request's since. Its answer may repeat recent points, which replace the earlier
-    ones."""
+    """NextSince is the value of `since` for the next request. If the next response repeats a point, use the new
+    values."""
     namespace: NotRequired[str]
     """Namespace is set if the figures are those of one namespace."""
     unanswered: NotRequired[list[str]]
@@ -1388,17 +1409,18 @@ class GetFiguresResponse(TypedDict):
 
 
 class FigurePoint(TypedDict):
-    """FigurePoint has the figures of one step."""
+    """FigurePoint has the figures of one time interval."""
     at: NotRequired[datetime]
-    """At is the step's end."""
+    """At is the end of the interval."""
     partial: NotRequired[bool]
-    """Partial is true if a node's share is missing, so that the rates and the age are too low."""
+    """Partial is true if a node's figures are missing. The rates and oldest_seconds are then too low."""
     accepted: float
-    """Accepted and settled are packets a second. A packet is settled once by each group and attempt."""
+    """Accepted and settled are in packets per second. Each attempt in each group counts as one settlement."""
     settled: float
-    """Accepted and settled are packets a second. A packet is settled once by each group and attempt."""
+    """Accepted and settled are in packets per second. Each attempt in each group counts as one settlement."""
     refused: NotRequired[float]
-    """Refused is the refused packets and requests a second. It is absent for a namespace."""
+    """Refused is the number of refused packets and requests per second. It is absent in the figures of a
+    namespace."""
     oldest_seconds: float
     """OldestSeconds is the age of the oldest waiting packet in the repositories that are stuck, leased or next
     in line."""
@@ -1408,11 +1430,11 @@ class FigurePoint(TypedDict):
     wait_ms: NotRequired[Percentiles]
     """WaitMs is the time from a packet's acceptance to its delivery. It is absent without deliveries."""
     nodes: NotRequired[int]
-    """Nodes counts the members, and nodes_up those that run. These and the next two fields are 0 for a
-    namespace."""
+    """Nodes counts all members, and nodes_up counts the running members. For a namespace, these and the next
+    two fields are 0."""
     nodes_up: NotRequired[int]
     leaderless: NotRequired[int]
-    """Leaderless counts the partitions without a leader, and lacking_copies those that lack a leader or a
+    """Leaderless counts the partitions without a leader. lacking_copies also includes partitions that lack a
     durable copy."""
     lacking_copies: NotRequired[int]
 
@@ -1471,11 +1493,11 @@ class Node(TypedDict):
     """ClockOffsetMs is how far the node's clock is ahead of the median of the nodes' clocks. It is negative for
     a clock that is behind, and absent if the clock is unknown."""
     drain_requested: NotRequired[bool]
-    """DrainRequested is true from DrainNode until its undo, also while the node is down. A node that is only
-    stopping has the state draining without it."""
+    """DrainRequested is true after DrainNode until the drain is cancelled, even while the node is down. It is
+    false for a node that has the state "draining" only because it is shutting down."""
     zone_warning: NotRequired[str]
-    """ZoneWarning is text for the operator. It is set if the cluster needs this node to survive the loss of a
-    zone, so that its drain or removal would give that up."""
+    """ZoneWarning is text for the operator. It is set if draining or removing this node would leave the cluster
+    unable to survive the loss of a zone."""
 
 
 class Addresses(TypedDict):
@@ -1540,27 +1562,28 @@ class UpdateSafety(TypedDict):
 
 
 class Zone(TypedDict):
-    """Zone is the nodes that were started with one --zone, such as those of a data centre."""
+    """Zone describes the nodes that were started with the same --zone, for example in one data centre."""
     name: str
     """Name is empty for the nodes without a zone."""
     nodes: list[str]
-    """Nodes are the names of its nodes."""
+    """Nodes lists the names of the zone's nodes."""
     voters: int
-    """Voters and leaders count the partitions' voters and leaders on its nodes."""
+    """Voters and leaders count the partitions' voters and leaders in this zone."""
     leaders: int
-    """Voters and leaders count the partitions' voters and leaders on its nodes."""
+    """Voters and leaders count the partitions' voters and leaders in this zone."""
     drained: NotRequired[bool]
-    """Drained is true from DrainZone until its undo."""
+    """Drained is true after DrainZone, until the drain is cancelled."""
     round_trips: NotRequired[list[RoundTrip]]
-    """RoundTrips has an entry for each zone that its nodes reach, and for this zone if it has several nodes."""
+    """RoundTrips has an element for each zone that is reachable from this zone. A zone with several nodes also
+    lists itself."""
     loss_survived: bool
     """LossSurvived is true if all partitions and the meta group would keep a majority without the zone."""
     loss_effect: str
-    """LossEffect is text for the operator: what the zone's loss would do."""
+    """LossEffect explains to the operator what would happen if the zone were lost."""
 
 
 class RoundTrip(TypedDict):
-    """RoundTrip is the median of the times that a zone's nodes measure to the nodes of a zone."""
+    """RoundTrip is the median round-trip time from the nodes of one zone to the nodes of the named zone."""
     zone: str
     ms: float
 
@@ -1790,9 +1813,9 @@ class Admin:
     ) -> LookupPacketResponse:
         """LookupPacket returns one packet and its state in each group.
 
-        group: Group, unless empty, limits the response's groups to this one.
-        preview: Preview, unless 0, replaces the content by at most this many bytes of it, decompressed,
-            and cuts each result to the same size. It is at most 8,388,608.
+        group: Group, if set, limits the response to this group.
+        preview: Preview, if set, requests only this many bytes of the decompressed content and of each
+            result. It is at most 8,388,608.
         """
         request = Request("GET", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group, "preview": preview}, None, "LookupPacketRequest", "LookupPacketResponse", True, False)
         return cast(LookupPacketResponse, self._send(request))
@@ -1809,8 +1832,8 @@ class Admin:
 
         from_: From is the first sequence to return; 0 means the earliest stored packet.
         limit: Limit is the page size: at most 1,000; 0 means 100.
-        wait_ms: WaitMs, at most 60,000, is how long to wait if the repository's head is below from, or
-            if it has never had a packet. Older nodes ignore this field.
+        wait_ms: WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or
+            has never had a packet. It is at most 60,000. Older nodes ignore this field.
         """
         request = Request("GET", "/v1/repos/{}/packets", (repo,), {"from": from_, "limit": limit, "wait_ms": wait_ms}, None, "ReadPacketsRequest", "ReadPacketsResponse", True, True)
         return cast(ReadPacketsResponse, self._send(request))
@@ -1826,9 +1849,10 @@ class Admin:
         """ReadLane returns the states of consecutive packets of a repository in one group, without their
         contents. Ids, kinds and errors need the permission read for the repository.
 
-        group: Group may be empty. Stored packets are then waiting, and all others passed.
+        group: Group is optional. Without a group, stored packets have the state "waiting", and all other
+            packets "passed".
         from_: From is the first sequence to return. With 0, the page starts shortly before the group's
-            next packet, or else ends with the newest packet.
+            next packet. If there is no next packet, the page ends with the newest packet.
         limit: Limit is the page size: at most 200; 0 means 50.
         """
         request = Request("GET", "/v1/lane", (), {"repo": repo, "group": group, "from": from_, "limit": limit}, None, "ReadLaneRequest", "ReadLaneResponse", True, False)
@@ -1843,13 +1867,13 @@ class Admin:
         limit: int | None = None,
         cursor: str | None = None,
     ) -> SearchRepositoriesResponse:
-        """SearchRepositories finds repositories by name, or by the id of a packet, in the order of their names.
-        It includes those without stored packets. Each call is one bounded step, and may return a cursor
-        without matches.
+        """SearchRepositories finds repositories by name or by packet id, including repositories without stored
+        packets. Matches are sorted by name. Each call does a limited amount of work, so it may return a
+        cursor but no matches.
 
-        prefix: Prefix is the beginning of the name. Case counts. It is the only condition that shortens
-            the search.
-        contains: Contains is any part of the name, in any case.
+        prefix: Prefix selects names that begin with this text, case-sensitively. No other condition
+            makes the search faster.
+        contains: Contains selects names that contain this text. Case is ignored.
         packet_id: PacketID is the id of a packet that waits, or was accepted within the dedup window. It
             needs the permission read.
         limit: Limit is the most matches to return: at most 1,000; 0 means 100.
@@ -1865,8 +1889,8 @@ class Admin:
         limit: int | None = None,
         cursor: str | None = None,
     ) -> SearchPacketsResponse:
-        """SearchPackets finds a text in one repository's stored packets, including its dead letters, lowest
-        sequence first. Each call is one bounded step, and may return a cursor without matches.
+        """SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence
+        first. Each call does a limited amount of work, so it may return a cursor but no matches.
 
         text: Text has 1 to 256 bytes of UTF-8. Case is ignored.
         limit: Limit is the most matches to return: at most 1,000; 0 means 100.
@@ -1882,7 +1906,7 @@ class Admin:
     ) -> GetRepositoryResponse:
         """GetRepository returns a repository's newest sequence, its backlog and each group's progress.
 
-        group: Group, unless empty, limits the response's groups to this one.
+        group: Group, if set, limits the response to this group.
         """
         request = Request("GET", "/v1/repos/{}", (repo,), {"group": group}, None, "GetRepositoryRequest", "GetRepositoryResponse", True, False)
         return cast(GetRepositoryResponse, self._send(request))
@@ -1933,7 +1957,7 @@ class Admin:
             short or empty although it has a cursor.
         error_text: ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be
             short or empty although it has a cursor.
-        export: Export returns lines instead of dead.
+        export: Export makes the response use the field `lines` instead of the field `dead`.
         """
         request = Request("GET", "/v1/groups/{}/dead", (group,), {"repo": repo, "reason": reason, "limit": limit, "cursor": cursor, "since": since, "until": until, "error_group": error_group, "error_text": error_text, "export": export}, None, "ListDeadLettersRequest", "ListDeadLettersResponse", True, False)
         return cast(ListDeadLettersResponse, self._send(request))
@@ -1950,15 +1974,15 @@ class Admin:
         until: datetime | str | None = None,
         cursor: str | None = None,
     ) -> CountDeadLettersResponse:
-        """CountDeadLetters counts a group's dead letters by reason and error. Each call is one bounded step:
-        repeat it with the cursor, and add up the answers.
+        """CountDeadLetters counts a group's dead letters by reason and error. Each call examines a limited
+        number of them. Repeat the call with the cursor, and add up the counts.
 
         error_group: ErrorGroup is the id of an ErrorGroup.
-        error_text: ErrorText is any part of last_error, in any case.
-        since: Since and until are as in ListDeadLettersRequest. The count ends at the time of its first
-            step, at the latest.
-        until: Since and until are as in ListDeadLettersRequest. The count ends at the time of its first
-            step, at the latest.
+        error_text: ErrorText selects dead letters whose last_error contains this text. Case is ignored.
+        since: Since and until are as in ListDeadLettersRequest. Dead letters that are newer than the
+            first call are never counted.
+        until: Since and until are as in ListDeadLettersRequest. Dead letters that are newer than the
+            first call are never counted.
         """
         request = Request("GET", "/v1/groups/{}/dead/count", (group,), {"repo": repo, "reason": reason, "error_group": error_group, "error_text": error_text, "since": since, "until": until, "cursor": cursor}, None, "CountDeadLettersRequest", "CountDeadLettersResponse", True, False)
         return cast(CountDeadLettersResponse, self._send(request))
@@ -2066,15 +2090,15 @@ class Admin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
-            lease may grow beyond it.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
+            more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
-        rate_limit: RateLimit limits the packets that all the group's workers together get within any
-            rate_period; 0 means no limit. Setting it without rate_period makes the period a second. JSON also
-            takes both as "50/m".
+        rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
+            means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
+            as "50/m" sets both fields.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -2085,12 +2109,12 @@ class Admin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is that share, in hundredths of a percent. Repositories are chosen by
-            name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
+            percent. Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when a larger share of its recent
-            settlements at one node are failures. It is in hundredths of a percent; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
+            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
@@ -2098,16 +2122,16 @@ class Admin:
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
             packet of its repository has the same value. Empty delivers every packet.
-        debounce: Debounce delays a packet that has such a value until no later one has arrived for this
-            long.
-        debounce_max: DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0
-            means no bound.
+        debounce: Debounce delays a packet until no later packet with the same newest_by value has
+            arrived for this long.
+        debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
+            replaced; 0 means no limit.
         stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
             attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
         budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
             no limit. It is set like rate_limit.
-        budget_period: BudgetPeriod is like rate_period.
+        budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
         """
@@ -2157,15 +2181,15 @@ class Admin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
-            lease may grow beyond it.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
+            more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
-        rate_limit: RateLimit limits the packets that all the group's workers together get within any
-            rate_period; 0 means no limit. Setting it without rate_period makes the period a second. JSON also
-            takes both as "50/m".
+        rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
+            means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
+            as "50/m" sets both fields.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -2176,12 +2200,12 @@ class Admin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is that share, in hundredths of a percent. Repositories are chosen by
-            name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
+            percent. Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when a larger share of its recent
-            settlements at one node are failures. It is in hundredths of a percent; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
+            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
@@ -2189,16 +2213,16 @@ class Admin:
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
             packet of its repository has the same value. Empty delivers every packet.
-        debounce: Debounce delays a packet that has such a value until no later one has arrived for this
-            long.
-        debounce_max: DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0
-            means no bound.
+        debounce: Debounce delays a packet until no later packet with the same newest_by value has
+            arrived for this long.
+        debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
+            replaced; 0 means no limit.
         stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
             attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
         budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
             no limit. It is set like rate_limit.
-        budget_period: BudgetPeriod is like rate_period.
+        budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
         """
@@ -2243,14 +2267,14 @@ class Admin:
         limit: int | None = None,
         offset: int | None = None,
     ) -> ListGroupsResponse:
-        """ListGroups returns all groups, sorted by name. With by, contains, limit or offset it returns one page
-        of them, with their counts and flow, which may be a few seconds old.
+        """ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it
+        returns one page. A page includes each group's counts and flow, which may be a few seconds old.
 
         counts: Counts also requests each group's counts, for which all partitions are asked.
-        by: By is the order of a page: "name", which is the default, "dead" for the most dead letters
-            first, or "behind". That order starts with the groups that are stalled or falling behind, by their
-            oldest packet, and then has those that need longest to catch up. A key that may only read gets a
-            page by name, without counts and flow.
+        by: By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind".
+            With "behind", groups that are stalled or falling behind come first, sorted by their oldest
+            packet. The groups that need longest to catch up follow. A key with only the read permission gets
+            a page sorted by name, without counts and flow.
         contains: Contains selects the groups that have this text in their names. Case is ignored.
         limit: Limit is the page size: at most 1,000; 0 means 100.
         offset: Offset is the number of groups before the page.
@@ -2332,8 +2356,9 @@ class Admin:
         *,
         limit: int | None = None,
     ) -> ListStuckRepositoriesResponse:
-        """ListStuckRepositories returns a group's repositories that do not move by themselves, and why. It
-        reads indexes, so its cost does not depend on the number of repositories.
+        """ListStuckRepositories returns the repositories in which a group makes no progress without
+        intervention, and the causes. It reads indexes, so its cost does not depend on the number of
+        repositories.
 
         limit: Limit is the most repositories to return: at most 100; 0 means 20.
         """
@@ -2347,10 +2372,10 @@ class Admin:
         *,
         group: str | None = None,
     ) -> CancelPacketResponse:
-        """CancelPacket withdraws a packet from all groups that have not settled it, or from one. A lease on it
-        ends.
+        """CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their
+        leases on the packet end.
 
-        group: Group, unless empty, is the only group that loses the packet.
+        group: Group, if set, cancels the packet only in this group.
         """
         request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group}, None, "CancelPacketRequest", "CancelPacketResponse", False, False)
         return cast(CancelPacketResponse, self._send(request))
@@ -2368,8 +2393,8 @@ class Admin:
 
         wait_ms: WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no
             wait.
-        forgotten: Forgotten also accepts a packet_id of which the cluster has no record: that of a
-            packet that was settled before the dedup window, or refused. A mistyped id is then not noticed.
+        forgotten: Forgotten makes the call accept an unknown packet_id. Use it for a packet that was
+            refused, or was settled before the dedup window. The call then cannot detect a mistyped id.
         """
         request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "forgotten": forgotten, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
         return cast(ErasePacketResponse, self._send(request))
@@ -2478,8 +2503,8 @@ class Admin:
 
         cron: Cron has five fields: minute, hour, day of the month, month and day of the week.
         time_zone: TimeZone is a name of the IANA database; empty means UTC.
-        packet: Packet is published at each time. Its content has at most 64 KiB. It must have no
-            packet_id, position, deliver_after, created_at, unordered or id_by_content.
+        packet: Packet is published at each scheduled time. Its content has at most 64 KiB. It must have
+            no packet_id, position, deliver_after, created_at, unordered or id_by_content.
         """
         request = Request("POST", "/v1/schedules", (), {}, {"name": name, "cron": cron, "time_zone": time_zone, "packet": packet}, "CreateScheduleRequest", "CreateScheduleResponse", False, False)
         return cast(CreateScheduleResponse, self._send(request))
@@ -2496,8 +2521,8 @@ class Admin:
 
         cron: Cron has five fields: minute, hour, day of the month, month and day of the week.
         time_zone: TimeZone is a name of the IANA database; empty means UTC.
-        packet: Packet is published at each time. Its content has at most 64 KiB. It must have no
-            packet_id, position, deliver_after, created_at, unordered or id_by_content.
+        packet: Packet is published at each scheduled time. Its content has at most 64 KiB. It must have
+            no packet_id, position, deliver_after, created_at, unordered or id_by_content.
         """
         request = Request("POST", "/v1/schedules/{}", (name,), {}, {"cron": cron, "time_zone": time_zone, "packet": packet}, "UpdateScheduleRequest", "UpdateScheduleResponse", False, False)
         return cast(UpdateScheduleResponse, self._send(request))
@@ -2574,7 +2599,8 @@ class Admin:
         node remembers up to ten repositories of each group, and forgets them when it restarts.
 
         group: Group selects one group's packets; empty selects all groups.
-        all: All selects all namespaces instead of the call's. It needs a key of the whole cluster.
+        all: All selects all namespaces instead of only the call's namespace. It needs a cluster-wide
+            key.
         limit: Limit is at most 200; 0 means 20.
         """
         request = Request("GET", "/v1/slow", (), {"group": group, "all": all, "limit": limit}, None, "ListSlowPacketsRequest", "ListSlowPacketsResponse", True, False)
@@ -2585,9 +2611,9 @@ class Admin:
         *,
         limit: int | None = None,
     ) -> ListFindingsResponse:
-        """ListFindings returns what needs attention, worst first. A key of the whole cluster gets the findings
-        of the nodes and of all namespaces, and a namespace's key those that concern its namespace. The call
-        also succeeds while nodes are away, and then says what is unknown.
+        """ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the
+        nodes and of all namespaces. A namespace's key gets only the findings that concern its namespace. If
+        nodes are unreachable, the call still succeeds, and lists the checks that it could not make.
 
         limit: Limit is the most findings to return: at most 1,000; 0 means 50.
         """
@@ -2599,8 +2625,8 @@ class Admin:
         *,
         since: datetime | str | None = None,
     ) -> GetFiguresResponse:
-        """GetFigures returns the traffic and the latencies of the last hour: those of the cluster, or for a
-        namespace's key those of its namespace.
+        """GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only
+        the figures of its namespace.
 
         since: Since omits the points up to this time. Pass the previous response's next_since.
         """
@@ -2643,11 +2669,11 @@ class Admin:
         *,
         zones: Sequence[str] | None = None,
     ) -> PreferZonesResponse:
-        """PreferZones sets the zones in which the leaders should stand. It returns once the setting is
-        recorded, before the leaders have moved. DescribeCluster shows the setting.
+        """PreferZones sets the preferred zones for the leaders. It returns once the setting is recorded, before
+        the leaders have moved. DescribeCluster shows the setting.
 
-        zones: Zones are in the order of preference. A partition is led in the first of them that has a
-            current replica of it. An empty list removes the preference.
+        zones: Zones are in the order of preference. A partition's leader is placed in the first listed
+            zone that has an up-to-date replica. An empty list removes the preference.
         """
         request = Request("POST", "/v1/zones/prefer", (), {}, {"zones": zones}, "PreferZonesRequest", "PreferZonesResponse", False, False)
         return cast(PreferZonesResponse, self._send(request))
@@ -2691,8 +2717,8 @@ class Admin:
         expires: Expires is the key's lifetime. 0 means that it never expires.
         webhook_secret: WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one
             is generated.
-        cluster: Cluster selects the keys of the whole cluster instead of those of the call's namespace.
-            They may have admin, monitor or read.
+        cluster: Cluster selects the cluster-wide keys instead of the keys of the call's namespace.
+            Cluster-wide keys may have the permissions admin, monitor and read.
         """
         request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
         return cast(CreateKeyResponse, self._send(request))
@@ -2768,7 +2794,7 @@ class Admin:
         cursor: str | None = None,
         newest_first: bool | None = None,
     ) -> ListAuditResponse:
-        """ListAudit lists who changed what, by default oldest first.
+        """ListAudit lists the audit records, by default oldest first.
 
         key_name: Key selects the records of the key with this name.
         all: All selects the records of all namespaces and of the cluster itself, instead of those of the
@@ -2794,9 +2820,9 @@ class AsyncAdmin:
     ) -> LookupPacketResponse:
         """LookupPacket returns one packet and its state in each group.
 
-        group: Group, unless empty, limits the response's groups to this one.
-        preview: Preview, unless 0, replaces the content by at most this many bytes of it, decompressed,
-            and cuts each result to the same size. It is at most 8,388,608.
+        group: Group, if set, limits the response to this group.
+        preview: Preview, if set, requests only this many bytes of the decompressed content and of each
+            result. It is at most 8,388,608.
         """
         request = Request("GET", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group, "preview": preview}, None, "LookupPacketRequest", "LookupPacketResponse", True, False)
         return cast(LookupPacketResponse, await self._send(request))
@@ -2813,8 +2839,8 @@ class AsyncAdmin:
 
         from_: From is the first sequence to return; 0 means the earliest stored packet.
         limit: Limit is the page size: at most 1,000; 0 means 100.
-        wait_ms: WaitMs, at most 60,000, is how long to wait if the repository's head is below from, or
-            if it has never had a packet. Older nodes ignore this field.
+        wait_ms: WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or
+            has never had a packet. It is at most 60,000. Older nodes ignore this field.
         """
         request = Request("GET", "/v1/repos/{}/packets", (repo,), {"from": from_, "limit": limit, "wait_ms": wait_ms}, None, "ReadPacketsRequest", "ReadPacketsResponse", True, True)
         return cast(ReadPacketsResponse, await self._send(request))
@@ -2830,9 +2856,10 @@ class AsyncAdmin:
         """ReadLane returns the states of consecutive packets of a repository in one group, without their
         contents. Ids, kinds and errors need the permission read for the repository.
 
-        group: Group may be empty. Stored packets are then waiting, and all others passed.
+        group: Group is optional. Without a group, stored packets have the state "waiting", and all other
+            packets "passed".
         from_: From is the first sequence to return. With 0, the page starts shortly before the group's
-            next packet, or else ends with the newest packet.
+            next packet. If there is no next packet, the page ends with the newest packet.
         limit: Limit is the page size: at most 200; 0 means 50.
         """
         request = Request("GET", "/v1/lane", (), {"repo": repo, "group": group, "from": from_, "limit": limit}, None, "ReadLaneRequest", "ReadLaneResponse", True, False)
@@ -2847,13 +2874,13 @@ class AsyncAdmin:
         limit: int | None = None,
         cursor: str | None = None,
     ) -> SearchRepositoriesResponse:
-        """SearchRepositories finds repositories by name, or by the id of a packet, in the order of their names.
-        It includes those without stored packets. Each call is one bounded step, and may return a cursor
-        without matches.
+        """SearchRepositories finds repositories by name or by packet id, including repositories without stored
+        packets. Matches are sorted by name. Each call does a limited amount of work, so it may return a
+        cursor but no matches.
 
-        prefix: Prefix is the beginning of the name. Case counts. It is the only condition that shortens
-            the search.
-        contains: Contains is any part of the name, in any case.
+        prefix: Prefix selects names that begin with this text, case-sensitively. No other condition
+            makes the search faster.
+        contains: Contains selects names that contain this text. Case is ignored.
         packet_id: PacketID is the id of a packet that waits, or was accepted within the dedup window. It
             needs the permission read.
         limit: Limit is the most matches to return: at most 1,000; 0 means 100.
@@ -2869,8 +2896,8 @@ class AsyncAdmin:
         limit: int | None = None,
         cursor: str | None = None,
     ) -> SearchPacketsResponse:
-        """SearchPackets finds a text in one repository's stored packets, including its dead letters, lowest
-        sequence first. Each call is one bounded step, and may return a cursor without matches.
+        """SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence
+        first. Each call does a limited amount of work, so it may return a cursor but no matches.
 
         text: Text has 1 to 256 bytes of UTF-8. Case is ignored.
         limit: Limit is the most matches to return: at most 1,000; 0 means 100.
@@ -2886,7 +2913,7 @@ class AsyncAdmin:
     ) -> GetRepositoryResponse:
         """GetRepository returns a repository's newest sequence, its backlog and each group's progress.
 
-        group: Group, unless empty, limits the response's groups to this one.
+        group: Group, if set, limits the response to this group.
         """
         request = Request("GET", "/v1/repos/{}", (repo,), {"group": group}, None, "GetRepositoryRequest", "GetRepositoryResponse", True, False)
         return cast(GetRepositoryResponse, await self._send(request))
@@ -2937,7 +2964,7 @@ class AsyncAdmin:
             short or empty although it has a cursor.
         error_text: ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be
             short or empty although it has a cursor.
-        export: Export returns lines instead of dead.
+        export: Export makes the response use the field `lines` instead of the field `dead`.
         """
         request = Request("GET", "/v1/groups/{}/dead", (group,), {"repo": repo, "reason": reason, "limit": limit, "cursor": cursor, "since": since, "until": until, "error_group": error_group, "error_text": error_text, "export": export}, None, "ListDeadLettersRequest", "ListDeadLettersResponse", True, False)
         return cast(ListDeadLettersResponse, await self._send(request))
@@ -2954,15 +2981,15 @@ class AsyncAdmin:
         until: datetime | str | None = None,
         cursor: str | None = None,
     ) -> CountDeadLettersResponse:
-        """CountDeadLetters counts a group's dead letters by reason and error. Each call is one bounded step:
-        repeat it with the cursor, and add up the answers.
+        """CountDeadLetters counts a group's dead letters by reason and error. Each call examines a limited
+        number of them. Repeat the call with the cursor, and add up the counts.
 
         error_group: ErrorGroup is the id of an ErrorGroup.
-        error_text: ErrorText is any part of last_error, in any case.
-        since: Since and until are as in ListDeadLettersRequest. The count ends at the time of its first
-            step, at the latest.
-        until: Since and until are as in ListDeadLettersRequest. The count ends at the time of its first
-            step, at the latest.
+        error_text: ErrorText selects dead letters whose last_error contains this text. Case is ignored.
+        since: Since and until are as in ListDeadLettersRequest. Dead letters that are newer than the
+            first call are never counted.
+        until: Since and until are as in ListDeadLettersRequest. Dead letters that are newer than the
+            first call are never counted.
         """
         request = Request("GET", "/v1/groups/{}/dead/count", (group,), {"repo": repo, "reason": reason, "error_group": error_group, "error_text": error_text, "since": since, "until": until, "cursor": cursor}, None, "CountDeadLettersRequest", "CountDeadLettersResponse", True, False)
         return cast(CountDeadLettersResponse, await self._send(request))
@@ -3070,15 +3097,15 @@ class AsyncAdmin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
-            lease may grow beyond it.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
+            more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
-        rate_limit: RateLimit limits the packets that all the group's workers together get within any
-            rate_period; 0 means no limit. Setting it without rate_period makes the period a second. JSON also
-            takes both as "50/m".
+        rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
+            means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
+            as "50/m" sets both fields.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -3089,12 +3116,12 @@ class AsyncAdmin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is that share, in hundredths of a percent. Repositories are chosen by
-            name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
+            percent. Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when a larger share of its recent
-            settlements at one node are failures. It is in hundredths of a percent; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
+            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
@@ -3102,16 +3129,16 @@ class AsyncAdmin:
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
             packet of its repository has the same value. Empty delivers every packet.
-        debounce: Debounce delays a packet that has such a value until no later one has arrived for this
-            long.
-        debounce_max: DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0
-            means no bound.
+        debounce: Debounce delays a packet until no later packet with the same newest_by value has
+            arrived for this long.
+        debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
+            replaced; 0 means no limit.
         stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
             attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
         budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
             no limit. It is set like rate_limit.
-        budget_period: BudgetPeriod is like rate_period.
+        budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
         """
@@ -3161,15 +3188,15 @@ class AsyncAdmin:
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
-        max_batch: MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a
-            lease may grow beyond it.
+        max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
+            more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
         time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
             from when a packet may first be delivered. Expired packets become dead letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
-        rate_limit: RateLimit limits the packets that all the group's workers together get within any
-            rate_period; 0 means no limit. Setting it without rate_period makes the period a second. JSON also
-            takes both as "50/m".
+        rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
+            means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
+            as "50/m" sets both fields.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -3180,12 +3207,12 @@ class AsyncAdmin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is that share, in hundredths of a percent. Repositories are chosen by
-            name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
+            percent. Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when a larger share of its recent
-            settlements at one node are failures. It is in hundredths of a percent; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
+            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
@@ -3193,16 +3220,16 @@ class AsyncAdmin:
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
             packet of its repository has the same value. Empty delivers every packet.
-        debounce: Debounce delays a packet that has such a value until no later one has arrived for this
-            long.
-        debounce_max: DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0
-            means no bound.
+        debounce: Debounce delays a packet until no later packet with the same newest_by value has
+            arrived for this long.
+        debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
+            replaced; 0 means no limit.
         stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
             attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
         budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
             no limit. It is set like rate_limit.
-        budget_period: BudgetPeriod is like rate_period.
+        budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
         """
@@ -3247,14 +3274,14 @@ class AsyncAdmin:
         limit: int | None = None,
         offset: int | None = None,
     ) -> ListGroupsResponse:
-        """ListGroups returns all groups, sorted by name. With by, contains, limit or offset it returns one page
-        of them, with their counts and flow, which may be a few seconds old.
+        """ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it
+        returns one page. A page includes each group's counts and flow, which may be a few seconds old.
 
         counts: Counts also requests each group's counts, for which all partitions are asked.
-        by: By is the order of a page: "name", which is the default, "dead" for the most dead letters
-            first, or "behind". That order starts with the groups that are stalled or falling behind, by their
-            oldest packet, and then has those that need longest to catch up. A key that may only read gets a
-            page by name, without counts and flow.
+        by: By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind".
+            With "behind", groups that are stalled or falling behind come first, sorted by their oldest
+            packet. The groups that need longest to catch up follow. A key with only the read permission gets
+            a page sorted by name, without counts and flow.
         contains: Contains selects the groups that have this text in their names. Case is ignored.
         limit: Limit is the page size: at most 1,000; 0 means 100.
         offset: Offset is the number of groups before the page.
@@ -3336,8 +3363,9 @@ class AsyncAdmin:
         *,
         limit: int | None = None,
     ) -> ListStuckRepositoriesResponse:
-        """ListStuckRepositories returns a group's repositories that do not move by themselves, and why. It
-        reads indexes, so its cost does not depend on the number of repositories.
+        """ListStuckRepositories returns the repositories in which a group makes no progress without
+        intervention, and the causes. It reads indexes, so its cost does not depend on the number of
+        repositories.
 
         limit: Limit is the most repositories to return: at most 100; 0 means 20.
         """
@@ -3351,10 +3379,10 @@ class AsyncAdmin:
         *,
         group: str | None = None,
     ) -> CancelPacketResponse:
-        """CancelPacket withdraws a packet from all groups that have not settled it, or from one. A lease on it
-        ends.
+        """CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their
+        leases on the packet end.
 
-        group: Group, unless empty, is the only group that loses the packet.
+        group: Group, if set, cancels the packet only in this group.
         """
         request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group}, None, "CancelPacketRequest", "CancelPacketResponse", False, False)
         return cast(CancelPacketResponse, await self._send(request))
@@ -3372,8 +3400,8 @@ class AsyncAdmin:
 
         wait_ms: WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no
             wait.
-        forgotten: Forgotten also accepts a packet_id of which the cluster has no record: that of a
-            packet that was settled before the dedup window, or refused. A mistyped id is then not noticed.
+        forgotten: Forgotten makes the call accept an unknown packet_id. Use it for a packet that was
+            refused, or was settled before the dedup window. The call then cannot detect a mistyped id.
         """
         request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "forgotten": forgotten, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
         return cast(ErasePacketResponse, await self._send(request))
@@ -3482,8 +3510,8 @@ class AsyncAdmin:
 
         cron: Cron has five fields: minute, hour, day of the month, month and day of the week.
         time_zone: TimeZone is a name of the IANA database; empty means UTC.
-        packet: Packet is published at each time. Its content has at most 64 KiB. It must have no
-            packet_id, position, deliver_after, created_at, unordered or id_by_content.
+        packet: Packet is published at each scheduled time. Its content has at most 64 KiB. It must have
+            no packet_id, position, deliver_after, created_at, unordered or id_by_content.
         """
         request = Request("POST", "/v1/schedules", (), {}, {"name": name, "cron": cron, "time_zone": time_zone, "packet": packet}, "CreateScheduleRequest", "CreateScheduleResponse", False, False)
         return cast(CreateScheduleResponse, await self._send(request))
@@ -3500,8 +3528,8 @@ class AsyncAdmin:
 
         cron: Cron has five fields: minute, hour, day of the month, month and day of the week.
         time_zone: TimeZone is a name of the IANA database; empty means UTC.
-        packet: Packet is published at each time. Its content has at most 64 KiB. It must have no
-            packet_id, position, deliver_after, created_at, unordered or id_by_content.
+        packet: Packet is published at each scheduled time. Its content has at most 64 KiB. It must have
+            no packet_id, position, deliver_after, created_at, unordered or id_by_content.
         """
         request = Request("POST", "/v1/schedules/{}", (name,), {}, {"cron": cron, "time_zone": time_zone, "packet": packet}, "UpdateScheduleRequest", "UpdateScheduleResponse", False, False)
         return cast(UpdateScheduleResponse, await self._send(request))
@@ -3578,7 +3606,8 @@ class AsyncAdmin:
         node remembers up to ten repositories of each group, and forgets them when it restarts.
 
         group: Group selects one group's packets; empty selects all groups.
-        all: All selects all namespaces instead of the call's. It needs a key of the whole cluster.
+        all: All selects all namespaces instead of only the call's namespace. It needs a cluster-wide
+            key.
         limit: Limit is at most 200; 0 means 20.
         """
         request = Request("GET", "/v1/slow", (), {"group": group, "all": all, "limit": limit}, None, "ListSlowPacketsRequest", "ListSlowPacketsResponse", True, False)
@@ -3589,9 +3618,9 @@ class AsyncAdmin:
         *,
         limit: int | None = None,
     ) -> ListFindingsResponse:
-        """ListFindings returns what needs attention, worst first. A key of the whole cluster gets the findings
-        of the nodes and of all namespaces, and a namespace's key those that concern its namespace. The call
-        also succeeds while nodes are away, and then says what is unknown.
+        """ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the
+        nodes and of all namespaces. A namespace's key gets only the findings that concern its namespace. If
+        nodes are unreachable, the call still succeeds, and lists the checks that it could not make.
 
         limit: Limit is the most findings to return: at most 1,000; 0 means 50.
         """
@@ -3603,8 +3632,8 @@ class AsyncAdmin:
         *,
         since: datetime | str | None = None,
     ) -> GetFiguresResponse:
-        """GetFigures returns the traffic and the latencies of the last hour: those of the cluster, or for a
-        namespace's key those of its namespace.
+        """GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only
+        the figures of its namespace.
 
         since: Since omits the points up to this time. Pass the previous response's next_since.
         """
@@ -3647,11 +3676,11 @@ class AsyncAdmin:
         *,
         zones: Sequence[str] | None = None,
     ) -> PreferZonesResponse:
-        """PreferZones sets the zones in which the leaders should stand. It returns once the setting is
-        recorded, before the leaders have moved. DescribeCluster shows the setting.
+        """PreferZones sets the preferred zones for the leaders. It returns once the setting is recorded, before
+        the leaders have moved. DescribeCluster shows the setting.
 
-        zones: Zones are in the order of preference. A partition is led in the first of them that has a
-            current replica of it. An empty list removes the preference.
+        zones: Zones are in the order of preference. A partition's leader is placed in the first listed
+            zone that has an up-to-date replica. An empty list removes the preference.
         """
         request = Request("POST", "/v1/zones/prefer", (), {}, {"zones": zones}, "PreferZonesRequest", "PreferZonesResponse", False, False)
         return cast(PreferZonesResponse, await self._send(request))
@@ -3695,8 +3724,8 @@ class AsyncAdmin:
         expires: Expires is the key's lifetime. 0 means that it never expires.
         webhook_secret: WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one
             is generated.
-        cluster: Cluster selects the keys of the whole cluster instead of those of the call's namespace.
-            They may have admin, monitor or read.
+        cluster: Cluster selects the cluster-wide keys instead of the keys of the call's namespace.
+            Cluster-wide keys may have the permissions admin, monitor and read.
         """
         request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
         return cast(CreateKeyResponse, await self._send(request))
@@ -3772,7 +3801,7 @@ class AsyncAdmin:
         cursor: str | None = None,
         newest_first: bool | None = None,
     ) -> ListAuditResponse:
-        """ListAudit lists who changed what, by default oldest first.
+        """ListAudit lists the audit records, by default oldest first.
 
         key_name: Key selects the records of the key with this name.
         all: All selects the records of all namespaces and of the cluster itself, instead of those of the

@@ -1,17 +1,17 @@
-/** Refuses an option that is not among the known ones. */
+/** Throws if an option has an unknown name. */
 export declare function checkOptions(options: unknown, known: ReadonlySet<string>): void;
-/** Refuses a value that has none of these ways to iterate. Text and bytes are contents, not lists of packets. */
+/** Throws unless the value has one of the iterator symbols in `ways`. Strings and bytes are rejected, because they are not lists of packets. */
 export declare function checkIterable(field: string, value: unknown, ways: symbol[]): void;
 /** Returns value if it is a number from min to max. */
 export declare function checkNumber(field: string, value: unknown, min: number, max: number): number;
 /** Returns value if it is a whole number from min to max. */
 export declare function checkInteger(field: string, value: unknown, min: number, max?: number): number;
-/** Returns whether an optional flag is set. The string "false", as from a variable, must not count as true. */
+/** Returns whether an optional flag is set. Other types than boolean are rejected, so that the string "false" does not count as true. */
 export declare function checkFlag(field: string, value: unknown): boolean;
 /** Returns value if it is a string that UTF-8 can represent in at most maxBytes. */
 export declare function checkText(field: string, value: unknown, maxBytes: number): string;
 /** The size of well-formed text in UTF-8. */
 export declare function utf8Length(text: string): number;
-/** Like `instanceof Uint8Array`, but also true for an array of another realm, as test runners create them. */
+/** Like `instanceof Uint8Array`, but also true for arrays from another JavaScript realm, such as a test runner's sandbox. */
 export declare function isBytes(value: unknown): value is Uint8Array;
 export declare function typeName(value: unknown): string;

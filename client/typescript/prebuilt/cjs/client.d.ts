@@ -21,7 +21,7 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
     producer?: string | undefined;
     /** The window is full once this many packets wait for their receipts. Default: 4,096. */
     window?: number | undefined;
-    /** The same limit for their content. Default: 64 MiB. */
+    /** The window is also full once this many bytes of content wait for receipts. Default: 64 MiB. */
     windowBytes?: number | undefined;
 }
 export interface PublishOptions extends PacketOptions, CallOptions {
@@ -56,8 +56,8 @@ export declare class Client {
      */
     publish(repo: string, content: Content, options?: PublishOptions): Promise<Receipt>;
     /**
-     * Publishes packets of one repository. If one fails, no later one is accepted, unless either is unordered. The BatchError
-     * then has the receipts of the earlier ones. If the client's own checks find an invalid packet, none is sent.
+     * Publishes packets of one repository. If an ordered packet fails, no later ordered packet is accepted. The BatchError
+     * then has the receipts of the earlier packets. If the client's own checks find an invalid packet, no packet is sent.
      */
     publishBatch(repo: string, items: Iterable<BatchItem>, options?: CallOptions): Promise<Receipt[]>;
     /**
@@ -76,7 +76,7 @@ export declare class Client {
     /**
      * Publishes a packet, and resolves with the result of a group's worker. It rejects with a NoResultError if the packet is
      * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
-     * result. The packet is not ordered with those that `publish` has in flight.
+     * result. The packet may overtake packets that `publish` is still sending.
      */
     call(repo: string, content: Content, options: PacketOptions & GroupOptions): Promise<Result>;
     /**
@@ -90,7 +90,7 @@ export declare class Client {
     }): Promise<Result>;
     /**
      * Iterates over the live output of a packet's latest attempt, from its first byte to the outcome. Each byte arrives once,
-     * also if a node fails. `timeoutMs` limits only the time without a node.
+     * even if a node fails. `timeoutMs` limits only the time during which no node is reachable.
      */
     follow(repo: string, packet: number | string, options: GroupOptions): AsyncGenerator<OutputEvent, void>;
     /** Withdraws a packet from all groups that have not settled it, or from one. If it is too late, `cancelled` is false. */
@@ -100,7 +100,7 @@ export declare class Client {
     /**
      * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run one
      * at a time and in order. Resolves when the worker has drained: after `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or
-     * `close`. It reconnects by itself, and rejects only if it is refused for good, or stops without the node's answers.
+     * `close`. It reconnects automatically. It rejects only if a node refuses the worker permanently, or if the worker stops before the node has answered.
      */
     work(group: string, handler: Handler, options?: WorkOptions): Promise<void>;
     /** Like `work`, but each call gets up to `maxBatch` consecutive packets of one repository. */

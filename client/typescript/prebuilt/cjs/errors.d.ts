@@ -1,4 +1,4 @@
-/** What the node says about a refusal, besides its code and message. */
+/** The details of a refusal, other than its code and message. */
 export interface ErrorDetails {
     field?: string;
     retryAfterMs?: number;
@@ -8,7 +8,7 @@ export interface ErrorDetails {
 /** A refusal by the node or by the client's own checks, or the failure to reach a node. */
 export declare class WaystationError extends Error {
     name: string;
-    /** Such as `INVALID_ARGUMENT`. The common codes have a subclass. */
+    /** The error code, such as `INVALID_ARGUMENT`. The common codes have a subclass. */
     readonly code: string;
     /** The part of the request that is at fault, or "". */
     readonly field: string;
@@ -16,7 +16,7 @@ export declare class WaystationError extends Error {
     readonly detail: string;
     /** How long the node asks to wait before a retry, or 0. */
     readonly retryAfterMs: number;
-    /** The position that the node expects, with the code `GAP`. */
+    /** If the code is `GAP`, the position that the node expects next. */
     readonly expectedSequence: number;
     /** The error that has led to this one, if any. */
     cause?: unknown;

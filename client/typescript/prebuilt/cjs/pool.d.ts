@@ -10,5 +10,5 @@ export type PooledHandler = (input: Packet | Packet[]) => Promise<unknown>;
  * limit, even in an endless loop. A relative path counts from the working directory.
  */
 export declare function threads(module: string | URL, options?: PoolOptions): PooledHandler;
-/** Like `threads`, with child processes. They also contain a crash or a hang in native code, and running out of memory. */
+/** Like `threads`, but with child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
 export declare function processes(module: string | URL, options?: PoolOptions): PooledHandler;

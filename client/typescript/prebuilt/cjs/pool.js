@@ -16,7 +16,7 @@ const member_js_1 = require("./work/pool/member.js");
 function threads(module, options = {}) {
     return pooled(member_js_1.startThread, module, options);
 }
-/** Like `threads`, with child processes. They also contain a crash or a hang in native code, and running out of memory. */
+/** Like `threads`, but with child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
 function processes(module, options = {}) {
     return pooled(member_js_1.startProcess, module, options);
 }
@@ -30,7 +30,7 @@ function pooled(start, module, options) {
     const pool = new Pool(url, () => start(program, [url, options.export ?? "default"]));
     return Object.assign((input) => pool.call(input), { [packet_js_1.OPEN]: (calls) => pool.open(calls) });
 }
-/** The workers' concurrency bounds the pool: a call takes an idle member, or starts one in place of one that has ended. */
+/** A pool of threads or processes. A call uses an idle member or starts a new one, so the workers' concurrency limits the pool's size. */
 class Pool {
     url;
     start;
@@ -64,7 +64,7 @@ class Pool {
             this.idle.push(member);
         }
     }
-    /** Starts a member for a call that is waiting. Loading a model may take longer than the time limit of a call. */
+    /** Starts a member for a waiting call. The call's time limit restarts afterwards, because loading the handler may be slow. */
     async replace(packets) {
         try {
             for (const packet of packets)

@@ -14,7 +14,7 @@ declare class TemporaryNode {
     private readonly args;
     /** The HTTP address, such as `http://127.0.0.1:40123`. It stays the same after a restart. */
     address: string;
-    /** The end of what the node has printed. */
+    /** The most recent output of the node. */
     log: string;
     constructor(binary: string, args: readonly string[]);
     /** The id of the node's process, while it runs. */

@@ -16,7 +16,7 @@ function removeAll() {
     for (const node of running)
         node.remove();
 }
-/** What keeps this process alive while the child runs. */
+/** Returns the child's handles that keep this process alive. */
 function handlesOf(child) {
     return [child, ...child.stdio.filter((pipe) => pipe instanceof node_net_1.Socket)];
 }
@@ -39,7 +39,7 @@ class TemporaryNode {
     args;
     /** The HTTP address, such as `http://127.0.0.1:40123`. It stays the same after a restart. */
     address = "";
-    /** The end of what the node has printed. */
+    /** The most recent output of the node. */
     log = "";
     #folder = (0, node_fs_1.mkdtempSync)((0, node_path_1.join)((0, node_os_1.tmpdir)(), "waystation-"));
     #clients = [];
@@ -68,7 +68,7 @@ class TemporaryNode {
         const free = "127.0.0.1:0";
         const http = this.address.replace(/^https?:\/\//, "") || free;
         const flags = ["--data-dir", this.#folder, "--http", http, "--listen", free, "--gossip", free, "--peer", free, "--join", "none"];
-        // The variables of a real cluster must not configure this node.
+        // Remove the WAYSTATION_ variables, because they may be meant for a real cluster.
         const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WAYSTATION_")));
         const child = (this.#child = (0, node_child_process_1.spawn)(this.binary, [...flags, ...this.args], { env, stdio: ["ignore", "pipe", "pipe"] }));
         child.once("close", () => (this.#child = undefined));

@@ -1,6 +1,6 @@
-// Checks of arguments. Callers in plain JavaScript have no compiler that finds a misspelled option.
+// Run-time checks of arguments. They are needed because no compiler checks the calls from plain JavaScript.
 import { invalid } from "./errors.js";
-/** Refuses an option that is not among the known ones. */
+/** Throws if an option has an unknown name. */
 export function checkOptions(options, known) {
     if (typeof options !== "object" || options === null)
         throw invalid("options", `must be an object, not ${typeName(options)}`);
@@ -9,7 +9,7 @@ export function checkOptions(options, known) {
             throw invalid(name, `there is no such option: use ${[...known].join(", ")}`);
     }
 }
-/** Refuses a value that has none of these ways to iterate. Text and bytes are contents, not lists of packets. */
+/** Throws unless the value has one of the iterator symbols in `ways`. Strings and bytes are rejected, because they are not lists of packets. */
 export function checkIterable(field, value, ways) {
     if (typeof value === "object" && value !== null && !isBytes(value) && ways.some((way) => way in value))
         return;
@@ -29,7 +29,7 @@ export function checkInteger(field, value, min, max = Number.MAX_SAFE_INTEGER) {
         throw invalid(field, `must be a whole number, not ${n}`);
     return n;
 }
-/** Returns whether an optional flag is set. The string "false", as from a variable, must not count as true. */
+/** Returns whether an optional flag is set. Other types than boolean are rejected, so that the string "false" does not count as true. */
 export function checkFlag(field, value) {
     if (value === undefined || typeof value === "boolean")
         return value === true;
@@ -56,7 +56,7 @@ export function utf8Length(text) {
     }
     return bytes;
 }
-/** Like `instanceof Uint8Array`, but also true for an array of another realm, as test runners create them. */
+/** Like `instanceof Uint8Array`, but also true for arrays from another JavaScript realm, such as a test runner's sandbox. */
 export function isBytes(value) {
     return value instanceof Uint8Array || (ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === "[object Uint8Array]");
 }

@@ -62,7 +62,7 @@ export class Client {
         this.#publisher = new Publisher(this.#connection, this.#window, producer);
         this.admin = new Admin(({ idempotent, lasts, ...request }, given = {}) => {
             checkCall(given, CALL_OPTIONS);
-            // Being too late to cancel is an answer, not an error.
+            // A cancel that comes too late gets the status 409. The caller receives that as a normal result.
             const accept = request.method === "DELETE" && request.path.includes("/packets/") ? 409 : undefined;
             const patience = lasts ? { silenceMs: given.timeoutMs ?? Infinity } : {};
             return this.#connection.json({ ...request, accept, ...patience }, { ...given, repeatable: idempotent });
@@ -89,8 +89,8 @@ export class Client {
         });
     }
     /**
-     * Publishes packets of one repository. If one fails, no later one is accepted, unless either is unordered. The BatchError
-     * then has the receipts of the earlier ones. If the client's own checks find an invalid packet, none is sent.
+     * Publishes packets of one repository. If an ordered packet fails, no later ordered packet is accepted. The BatchError
+     * then has the receipts of the earlier packets. If the client's own checks find an invalid packet, no packet is sent.
      */
     async publishBatch(repo, items, options = {}) {
         checkCall(options, CALL_OPTIONS);
@@ -148,7 +148,7 @@ export class Client {
     /**
      * Publishes a packet, and resolves with the result of a group's worker. It rejects with a NoResultError if the packet is
      * dead, cancelled or superseded, or still pending after `timeoutMs`. Repeating a call with the same `id` returns the stored
-     * result. The packet is not ordered with those that `publish` has in flight.
+     * result. The packet may overtake packets that `publish` is still sending.
      */
     async call(repo, content, options) {
         checkGroupCall(options, PUBLISH_TO_GROUP_OPTIONS);
@@ -168,7 +168,7 @@ export class Client {
     }
     /**
      * Iterates over the live output of a packet's latest attempt, from its first byte to the outcome. Each byte arrives once,
-     * also if a node fails. `timeoutMs` limits only the time without a node.
+     * even if a node fails. `timeoutMs` limits only the time during which no node is reachable.
      */
     async *follow(repo, packet, options) {
         checkGroupCall(options, GROUP_OPTIONS);
@@ -195,7 +195,7 @@ export class Client {
     /**
      * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run one
      * at a time and in order. Resolves when the worker has drained: after `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or
-     * `close`. It reconnects by itself, and rejects only if it is refused for good, or stops without the node's answers.
+     * `close`. It reconnects automatically. It rejects only if a node refuses the worker permanently, or if the worker stops before the node has answered.
      */
     work(group, handler, options = {}) {
         return this.#workers.work(group, handler, options);
@@ -215,7 +215,7 @@ export class Client {
     async close(options = {}) {
         checkOptions(options, CLOSE_OPTIONS);
         const timeoutMs = checkNumber("timeoutMs", options.timeoutMs ?? this.#connection.timeoutMs, 0, Infinity);
-        await this.#workers.stop(); // their handlers may still publish
+        await this.#workers.stop(); // workers stop first, because their handlers may still publish
         this.#closing = true;
         const cancel = watchdog(timeoutMs, () => this.#publisher.close());
         await this.#window.flush();

@@ -2,7 +2,7 @@ const RETRIABLE = new Set(["RESOURCE_EXHAUSTED", "UNAVAILABLE", "UNKNOWN", "GAP"
 /** A refusal by the node or by the client's own checks, or the failure to reach a node. */
 export class WaystationError extends Error {
     name = "WaystationError";
-    /** Such as `INVALID_ARGUMENT`. The common codes have a subclass. */
+    /** The error code, such as `INVALID_ARGUMENT`. The common codes have a subclass. */
     code;
     /** The part of the request that is at fault, or "". */
     field;
@@ -10,7 +10,7 @@ export class WaystationError extends Error {
     detail;
     /** How long the node asks to wait before a retry, or 0. */
     retryAfterMs;
-    /** The position that the node expects, with the code `GAP`. */
+    /** If the code is `GAP`, the position that the node expects next. */
     expectedSequence;
     constructor(code, message, details = {}) {
         super(details.field ? `${details.field}: ${message}` : message, "cause" in details ? { cause: details.cause } : undefined);

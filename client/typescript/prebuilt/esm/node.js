@@ -1,4 +1,4 @@
-// The entry for Node.js: the public surface, with a Client that uses node:http.
+// The entry point for Node.js. It exports the public API, with a Client that uses node:http.
 import { Client as PortableClient } from "./client.js";
 import { nodePlatform } from "./net/node-platform.js";
 export * from "./index.js";

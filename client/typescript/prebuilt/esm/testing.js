@@ -13,7 +13,7 @@ function removeAll() {
     for (const node of running)
         node.remove();
 }
-/** What keeps this process alive while the child runs. */
+/** Returns the child's handles that keep this process alive. */
 function handlesOf(child) {
     return [child, ...child.stdio.filter((pipe) => pipe instanceof Socket)];
 }
@@ -36,7 +36,7 @@ class TemporaryNode {
     args;
     /** The HTTP address, such as `http://127.0.0.1:40123`. It stays the same after a restart. */
     address = "";
-    /** The end of what the node has printed. */
+    /** The most recent output of the node. */
     log = "";
     #folder = mkdtempSync(join(tmpdir(), "waystation-"));
     #clients = [];
@@ -65,7 +65,7 @@ class TemporaryNode {
         const free = "127.0.0.1:0";
         const http = this.address.replace(/^https?:\/\//, "") || free;
         const flags = ["--data-dir", this.#folder, "--http", http, "--listen", free, "--gossip", free, "--peer", free, "--join", "none"];
-        // The variables of a real cluster must not configure this node.
+        // Remove the WAYSTATION_ variables, because they may be meant for a real cluster.
         const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("WAYSTATION_")));
         const child = (this.#child = spawn(this.binary, [...flags, ...this.args], { env, stdio: ["ignore", "pipe", "pipe"] }));
         child.once("close", () => (this.#child = undefined));

@@ -1,14 +1,14 @@
-/** A longer delay makes setTimeout fire at once. */
+/** The longest delay that setTimeout supports. With a longer delay, the timer fires at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 /**
- * The delay after that many consecutive failures, counted from 1. It doubles from 10 ms up to maxMs, and is never
+ * Returns the delay before a retry. `failures` counts from 1. The delay doubles from 10 ms up to `maxMs`, and is never
  * shorter than the node asked for. It varies at random, so that clients that were refused together do not retry together.
  */
 export function backoffMs(failures, askedMs = 0, maxMs = 2000) {
     const own = Math.min(10 * 2 ** (failures - 1), maxMs) * (0.7 + 0.6 * Math.random());
     return Math.min(Math.max(own, askedMs * (1.02 + 0.3 * Math.random())), MAX_TIMER_MS);
 }
-/** Lets the process end although the timer is set. Only some runtimes need and have that. */
+/** Stops a timer from keeping the process alive, if the runtime supports that. */
 export function unref(timer) {
     timer.unref?.();
 }
@@ -27,8 +27,8 @@ export function sleep(ms, ...signals) {
 }
 const listeners = new WeakMap();
 /**
- * Calls act once, when the first of the signals aborts, or now if one has. The returned function stops listening.
- * Each signal gets only one listener, because Node.js warns from the eleventh on, and adds them in linear time.
+ * Calls `act` once, as soon as any of the signals is aborted. The returned function stops listening.
+ * All callers share one listener per signal, because Node.js warns about more than ten listeners, and is slow with many.
  */
 export function onAbort(signals, act) {
     const present = signals.filter((signal) => signal !== undefined);
@@ -57,9 +57,9 @@ function listenersOf(signal) {
     return set;
 }
 /**
- * Calls expire after ms, and returns a function that cancels that. If the event loop was blocked, timers run before
- * the answers that arrived meanwhile are read. So a timer that fires late first waits a little longer. In the
- * background, the timer does not keep the process alive.
+ * Calls `expire` after `ms` milliseconds, and returns a cancel function. A timer that fires late waits a little longer,
+ * so that answers that arrived while the event loop was blocked are read first.
+ * If `background` is true, the timer does not keep the process alive.
  */
 export function watchdog(ms, expire, background = false) {
     if (ms > MAX_TIMER_MS)

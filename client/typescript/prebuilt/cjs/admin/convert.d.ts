@@ -7,7 +7,7 @@ export interface AdminRoute {
     method: string;
     path: string;
     body?: Record<string, unknown>;
-    /** The request may be repeated although it may have taken effect. */
+    /** Whether the request is safe to repeat when its outcome is unknown. */
     idempotent: boolean;
     /** The node may need longer than the client's timeout. */
     lasts: boolean;

@@ -53,7 +53,7 @@ function toJson(value, kind, shapes) {
         const field = fields.find((f) => f[0] === name);
         if (!field)
             throw (0, errors_js_1.invalid)(name, `is not a field: use ${fields.map((f) => f[0]).join(", ")}`);
-        // JSON would write null, which some fields take for "no change".
+        // Reject NaN, Infinity and invalid dates, because JSON turns them into null, which some fields treat as "no change".
         if ((typeof element === "number" || element instanceof Date) && !Number.isFinite(Number(element)))
             throw (0, errors_js_1.invalid)(name, `must not be ${String(element)}`);
         if (element !== undefined)
@@ -91,5 +91,5 @@ function parseDuration(text) {
     let total = 0;
     for (const [, count, unit] of text.matchAll(/([0-9.]+)([a-zµ]+)/g))
         total += Number(count) * (MILLISECONDS[unit ?? ""] ?? NaN);
-    return (Math.round(total * 1e6) / 1e6) * (text.startsWith("-") ? -1 : 1); // 1.005 * 1000 is not 1005
+    return (Math.round(total * 1e6) / 1e6) * (text.startsWith("-") ? -1 : 1); // rounding removes floating-point errors, as in 1.005 * 1000
 }

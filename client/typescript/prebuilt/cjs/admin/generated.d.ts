@@ -31,7 +31,7 @@ export interface LookupPacketResponse {
     createdAt?: Date;
     /** Traceparent is a W3C Trace Context header value, at most 128 bytes. */
     traceparent?: string;
-    /** Cost is what the packet is expected to use of a group's budget; 0 counts as 1. */
+    /** Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1. */
     cost?: number;
     /**
      * Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
@@ -42,13 +42,16 @@ export interface LookupPacketResponse {
     /** IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean;
     /**
-     * Depth counts the settlements through which the packet descends from a sent one: see Settlement.next. The
-     * relay sets it.
+     * Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
+     * relay sets this field.
      */
     depth?: number;
     acceptedAt?: Date;
     groups: PacketState[];
-    /** UnorderedRepoID is set if the id belongs to an unordered packet. The sequence counts in this repository. */
+    /**
+     * UnorderedRepoID is set only for an unordered packet. It names the repository to which the sequence
+     * belongs.
+     */
     unorderedRepoId?: string;
     /** Preview is set if it was requested and the packet is stored. The packet's content is then empty. */
     preview?: ContentPreview;
@@ -90,7 +93,7 @@ export interface PacketState {
      * them.
      */
     failures?: Failure[];
-    /** ResultBytes is the size of the whole result, if preview has cut it. */
+    /** ResultBytes is the size of the whole result. It is set only if the result was shortened for a preview. */
     resultBytes?: number;
 }
 /** Failure is one failed attempt at a packet. */
@@ -108,7 +111,7 @@ export interface Failure {
 export interface ContentPreview {
     /** Data is decompressed, unless error is set. */
     data: Uint8Array;
-    /** Truncated is true if the content continues after data. */
+    /** Truncated is true if the content is longer than the preview. */
     truncated: boolean;
     /** StoredBytes is the size of the whole content as it was sent. */
     storedBytes: number;
@@ -151,7 +154,7 @@ export interface StoredPacket {
     createdAt?: Date;
     /** Traceparent is a W3C Trace Context header value, at most 128 bytes. */
     traceparent?: string;
-    /** Cost is what the packet is expected to use of a group's budget; 0 counts as 1. */
+    /** Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1. */
     cost?: number;
     /**
      * Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
@@ -162,27 +165,33 @@ export interface StoredPacket {
     /** IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean;
     /**
-     * Depth counts the settlements through which the packet descends from a sent one: see Settlement.next. The
-     * relay sets it.
+     * Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
+     * relay sets this field.
      */
     depth?: number;
     acceptedAt: Date;
 }
 export interface ReadLaneResponse {
     /**
-     * Packets has one element for each sequence. A page ends early where a restore has made the sequences
-     * jump.
+     * Packets has one element for each sequence. A page ends early at a gap in the sequences, which a restore
+     * can cause.
      */
     packets: LanePacket[];
     /** Head is the sequence of the repository's newest packet. */
     head: number;
     /** Next is the packet that is leased, blocks the lane or will be delivered first; 0 if there is none. */
     next: number;
-    /** Now is the cluster's time, by which the packets' times count. */
+    /** Now is the cluster's current time. The packets' times use the same clock. */
     now?: Date;
-    /** Earlier and later are the values of from for the neighbouring pages; 0 if there is none. */
+    /**
+     * Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such
+     * page.
+     */
     earlier: number;
-    /** Earlier and later are the values of from for the neighbouring pages; 0 if there is none. */
+    /**
+     * Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such
+     * page.
+     */
     later: number;
 }
 /**
@@ -211,13 +220,19 @@ export interface LanePacket {
     kind?: string;
     /** Until is when the delay or the lease ends. */
     until?: Date;
-    /** Worker holds the lease, or made the last attempt at a dead letter. */
+    /**
+     * Worker names the worker that holds the lease. For a dead letter, it names the worker of the last
+     * attempt.
+     */
     worker?: string;
     attempts?: number;
     lastError?: string;
     /** Blocks is true for the dead letter that blocks the lane. */
     blocks?: boolean;
-    /** Successor is the packet that has superseded this one, or this packet's sequence after its redrive. */
+    /**
+     * Successor is the sequence of the packet that superseded this packet. For a redriven packet, it is the
+     * new sequence.
+     */
     successor?: number;
     /** FirstSequence is the sequence under which a redriven packet was published. */
     firstSequence?: number;
@@ -226,7 +241,7 @@ export interface SearchRepositoriesResponse {
     repos: RepositoryMatch[];
     /** Cursor continues the search. It is empty at the end. */
     cursor: string;
-    /** Unanswered lists the partitions that this step has not searched. */
+    /** Unanswered lists the partitions that this call could not search. */
     unanswered?: number[];
 }
 /** RepositoryMatch is one result of SearchRepositories. */
@@ -236,23 +251,20 @@ export interface RepositoryMatch {
     head: number;
     /** Head and backlog are as in GetRepositoryResponse. */
     backlog: number;
-    /** Sequence is that of the packet with the requested id. */
+    /** Sequence is the sequence of the packet with the requested id. */
     sequence?: number;
 }
 export interface SearchPacketsResponse {
     packets: PacketMatch[];
     /** Cursor continues the search. It is empty at the end. */
     cursor: string;
-    /**
-     * Through is the sequence up to which the search has come, and head that of the repository's newest
-     * packet.
-     */
+    /** Through is the last sequence searched so far. Head is the sequence of the repository's newest packet. */
     through: number;
     head: number;
-    /** Searched counts the packets of this step. */
+    /** Searched counts the packets that this call has searched. */
     searched: number;
     /**
-     * Incomplete counts those of them whose content was not searched to its end, because it is damaged, or
+     * Incomplete counts the packets that were searched only in part, because their content is damaged, or
      * larger than 64 MiB when decompressed.
      */
     incomplete?: number;
@@ -352,7 +364,7 @@ export interface ListDeadLettersResponse {
     cursor: string;
     /** Lines has the page's dead letters with their contents, as `dead export` writes them. */
     lines?: string;
-    /** Missing counts the dead letters that lines lacks, because their contents are no longer stored. */
+    /** Missing counts the dead letters that were not exported, because their contents are no longer stored. */
     missing?: number;
 }
 export interface DeadLetter {
@@ -376,18 +388,18 @@ export interface DeadLetter {
     failures: Failure[];
 }
 export interface CountDeadLettersResponse {
-    /** Count is the number of selected dead letters in this step. */
+    /** Count is the number of matching dead letters that this call has found. */
     count: number;
-    /** ErrorGroups has this step's 100 largest groups at most, largest first. */
+    /** ErrorGroups has the largest error groups that this call has found: at most 100, largest first. */
     errorGroups: ErrorGroup[];
     /**
-     * Until is the same in all steps. Pass it to a redrive, a discard or a list, which then leaves out the
-     * packets that became dead letters after the count began.
+     * Until is the same in all responses of one count. Pass it to a redrive, a discard or a list to exclude
+     * the packets that became dead letters after the count began.
      */
     until?: Date;
-    /** Cursor selects the next step. It is empty after the last one. */
+    /** Cursor continues the count in the next call. It is empty when the count is complete. */
     cursor: string;
-    /** Examined counts the dead letters that this step has looked at. */
+    /** Examined counts the dead letters that this call has examined. */
     examined: number;
     /** Unanswered lists the partitions whose dead letters are missing. */
     unanswered?: number[];
@@ -404,11 +416,11 @@ export interface ErrorGroup {
     firstAt?: Date;
     /** FirstAt and last_at are when the first and the last packet became a dead letter. */
     lastAt?: Date;
-    /** RepoID, sequence and last_error are those of one example. */
+    /** RepoID, sequence and last_error describe one dead letter of the error group, as an example. */
     repoId: string;
-    /** RepoID, sequence and last_error are those of one example. */
+    /** RepoID, sequence and last_error describe one dead letter of the error group, as an example. */
     sequence: number;
-    /** RepoID, sequence and last_error are those of one example. */
+    /** RepoID, sequence and last_error describe one dead letter of the error group, as an example. */
     lastError: string;
 }
 export interface RedriveDeadLettersResponse {
@@ -449,8 +461,8 @@ export interface CreateGroupResponse {
     /** Lease is how long a worker may hold a repository without a renewal. */
     leaseMs: number;
     /**
-     * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
-     * beyond it.
+     * MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+     * grow beyond it.
      */
     maxBatch: number;
     /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
@@ -463,8 +475,9 @@ export interface CreateGroupResponse {
      */
     timeToLiveMs: number;
     /**
-     * RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means
-     * no limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m".
+     * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+     * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+     * fields.
      */
     rateLimit?: number;
     /**
@@ -490,8 +503,8 @@ export interface CreateGroupResponse {
      */
     variant?: string;
     /**
-     * VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-     * share only adds repositories.
+     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+     * chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string;
     /**
@@ -500,8 +513,8 @@ export interface CreateGroupResponse {
      */
     variantMatch?: string;
     /**
-     * VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-     * failures. It is in hundredths of a percent; 0 means never.
+     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+     * in hundredths of a percent of the settlements; 0 means never.
      */
     variantMaxFailures?: string;
     /**
@@ -523,9 +536,12 @@ export interface CreateGroupResponse {
      * repository has the same value. Empty delivers every packet.
      */
     newestBy?: string;
-    /** Debounce delays a packet that has such a value until no later one has arrived for this long. */
+    /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
     debounceMs?: number;
-    /** DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound. */
+    /**
+     * DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+     * limit.
+     */
     debounceMaxMs?: number;
     /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
     stopSuperseded?: boolean;
@@ -536,7 +552,7 @@ export interface CreateGroupResponse {
      * set like rate_limit.
      */
     budget?: number;
-    /** BudgetPeriod is like rate_period. */
+    /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
     budgetPeriodMs?: number;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number;
@@ -568,13 +584,16 @@ export interface GroupCounts {
      * may still change.
      */
     counting?: boolean;
-    /** LimitedBy names what keeps ready packets from the workers: held, rate_limit, budget or max_in_flight. */
+    /**
+     * LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or
+     * max_in_flight.
+     */
     limitedBy?: string;
     /** HeldUntil is the end of a hold of the whole group: see Settlement.hold_group. */
     heldUntil?: Date;
-    /** Debounced counts those of the delayed packets whose repository waits for the group's debounce. */
+    /** Debounced counts the delayed packets whose repository waits for the group's debounce. */
     debounced?: number;
-    /** BackingOff counts those of the delayed packets whose repository waits for a retry. */
+    /** BackingOff counts the delayed packets whose repository waits for a retry. */
     backingOff?: number;
 }
 /** GroupFlow says whether a group keeps up. Its rates are means of the last minute, over all partitions. */
@@ -590,21 +609,24 @@ export interface GroupFlow {
     /** CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up. */
     catchUpMs?: number;
     /**
-     * Rates is absent for some seconds after a start, and if for a minute some partition had no leader that
-     * answers, or one of an older version.
+     * Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's
+     * leader was missing, did not answer, or ran an older version.
      */
     rates?: GroupRates;
     /**
-     * RateUsed and budget_used are the parts of rate_limit and budget that the current period has used, in
-     * packets and in cost. They are 0 without that limit, or without rates.
+     * RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
+     * is not set, or if the field `rates` is absent.
      */
     rateUsed: number;
     /**
-     * RateUsed and budget_used are the parts of rate_limit and budget that the current period has used, in
-     * packets and in cost. They are 0 without that limit, or without rates.
+     * RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
+     * is not set, or if the field `rates` is absent.
      */
     budgetUsed: number;
-    /** Variants has the stable workers and then those of the variant, if the group has a variant. */
+    /**
+     * Variants is set if the group has a variant. The first element describes the stable workers, and the
+     * second the variant.
+     */
     variants?: VariantFlow[];
     /**
      * Forecast is the highest demand that is expected in the next ten minutes: see GroupMinute.demand. It is
@@ -616,15 +638,18 @@ export interface GroupFlow {
 export interface GroupRates {
     /** Arrived counts the accepted packets that the group takes. */
     arrived: number;
-    /** Done is the group's speed. */
+    /** Done counts the packets that were settled as done. */
     done: number;
     /** Failed counts failed attempts and expired leases. */
     failed: number;
-    /** Growth is the change of the unsettled packets, whatever its cause. It is negative while they shrink. */
+    /**
+     * Growth is the change in the number of unsettled packets, from any cause. It is negative while the
+     * backlog shrinks.
+     */
     growth: number;
     /**
-     * PacketSeconds is the time that a worker holds a repository for each packet that it has done; 0: none was
-     * done.
+     * PacketSeconds is the mean time for which a worker holds a lease, per packet done. It is 0 if no packet
+     * was done.
      */
     packetSeconds: number;
 }
@@ -639,13 +664,13 @@ export interface VariantFlow {
 }
 /** Rates has only done, failed and packet_seconds. */
 export interface VariantFlowGroupRates {
-    /** Done is the group's speed. */
+    /** Done counts the packets that were settled as done. */
     done: number;
     /** Failed counts failed attempts and expired leases. */
     failed: number;
     /**
-     * PacketSeconds is the time that a worker holds a repository for each packet that it has done; 0: none was
-     * done.
+     * PacketSeconds is the mean time for which a worker holds a lease, per packet done. It is 0 if no packet
+     * was done.
      */
     packetSeconds: number;
 }
@@ -669,8 +694,8 @@ export interface UpdateGroupResponse {
     /** Lease is how long a worker may hold a repository without a renewal. */
     leaseMs: number;
     /**
-     * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
-     * beyond it.
+     * MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+     * grow beyond it.
      */
     maxBatch: number;
     /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
@@ -683,8 +708,9 @@ export interface UpdateGroupResponse {
      */
     timeToLiveMs: number;
     /**
-     * RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means
-     * no limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m".
+     * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+     * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+     * fields.
      */
     rateLimit?: number;
     /**
@@ -710,8 +736,8 @@ export interface UpdateGroupResponse {
      */
     variant?: string;
     /**
-     * VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-     * share only adds repositories.
+     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+     * chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string;
     /**
@@ -720,8 +746,8 @@ export interface UpdateGroupResponse {
      */
     variantMatch?: string;
     /**
-     * VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-     * failures. It is in hundredths of a percent; 0 means never.
+     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+     * in hundredths of a percent of the settlements; 0 means never.
      */
     variantMaxFailures?: string;
     /**
@@ -743,9 +769,12 @@ export interface UpdateGroupResponse {
      * repository has the same value. Empty delivers every packet.
      */
     newestBy?: string;
-    /** Debounce delays a packet that has such a value until no later one has arrived for this long. */
+    /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
     debounceMs?: number;
-    /** DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound. */
+    /**
+     * DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+     * limit.
+     */
     debounceMaxMs?: number;
     /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
     stopSuperseded?: boolean;
@@ -756,7 +785,7 @@ export interface UpdateGroupResponse {
      * set like rate_limit.
      */
     budget?: number;
-    /** BudgetPeriod is like rate_period. */
+    /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
     budgetPeriodMs?: number;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number;
@@ -764,16 +793,19 @@ export interface UpdateGroupResponse {
     counts?: GroupCounts;
     /** Flow is set in a page of ListGroups, and by GetGroupHistory. */
     flow?: GroupFlow;
-    /** Resumed is set if the request had paused: false. Older nodes omit it, and end no hold. */
+    /** Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold. */
     resumed?: Resumed;
 }
-/** Resumed says what resuming a group has done. */
+/** Resumed describes the effects of resuming a group. */
 export interface Resumed {
     /** PauseEnded is true if the group was paused. */
     pauseEnded: boolean;
     /** HoldEnded is true if the group was held, or was starting gradually after a hold. */
     holdEnded: boolean;
-    /** HeldUntil is the end of a hold that continues, because the cluster is below feature level 13. */
+    /**
+     * HeldUntil is when the group's hold expires. It is set if the hold could not be ended, which needs
+     * feature level 13.
+     */
     heldUntil?: Date;
 }
 export interface DeleteGroupResponse {
@@ -782,7 +814,7 @@ export interface DeleteGroupResponse {
 }
 export interface ListGroupsResponse {
     groups: Group[];
-    /** Total is set for a page. It counts the selected groups of all pages. */
+    /** Total counts the matching groups on all pages. It is set only if a page was requested. */
     total?: number;
     /** Unanswered lists the partitions that are missing from the counts. */
     unanswered?: number[];
@@ -807,8 +839,8 @@ export interface Group {
     /** Lease is how long a worker may hold a repository without a renewal. */
     leaseMs: number;
     /**
-     * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
-     * beyond it.
+     * MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+     * grow beyond it.
      */
     maxBatch: number;
     /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
@@ -821,8 +853,9 @@ export interface Group {
      */
     timeToLiveMs: number;
     /**
-     * RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means
-     * no limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m".
+     * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+     * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+     * fields.
      */
     rateLimit?: number;
     /**
@@ -848,8 +881,8 @@ export interface Group {
      */
     variant?: string;
     /**
-     * VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-     * share only adds repositories.
+     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+     * chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string;
     /**
@@ -858,8 +891,8 @@ export interface Group {
      */
     variantMatch?: string;
     /**
-     * VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-     * failures. It is in hundredths of a percent; 0 means never.
+     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+     * in hundredths of a percent of the settlements; 0 means never.
      */
     variantMaxFailures?: string;
     /**
@@ -881,9 +914,12 @@ export interface Group {
      * repository has the same value. Empty delivers every packet.
      */
     newestBy?: string;
-    /** Debounce delays a packet that has such a value until no later one has arrived for this long. */
+    /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
     debounceMs?: number;
-    /** DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound. */
+    /**
+     * DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+     * limit.
+     */
     debounceMaxMs?: number;
     /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
     stopSuperseded?: boolean;
@@ -894,7 +930,7 @@ export interface Group {
      * set like rate_limit.
      */
     budget?: number;
-    /** BudgetPeriod is like rate_period. */
+    /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
     budgetPeriodMs?: number;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number;
@@ -910,7 +946,10 @@ export interface GetGroupHistoryResponse {
      * measured is missing.
      */
     minutes: GroupMinute[];
-    /** Forecast has ten minutes, from the one in progress. It is empty if group.flow.forecast is absent. */
+    /**
+     * Forecast covers ten minutes, starting with the current minute. It is empty if group.flow.forecast is
+     * absent.
+     */
     forecast: ForecastMinute[];
     /** Unanswered lists the partitions that are missing from the counts. */
     unanswered?: number[];
@@ -928,8 +967,8 @@ export interface GroupMinute {
     /** Unsettled counts the packets that waited, were delayed or were in flight. */
     unsettled: number;
     /**
-     * Demand is the number of repositories that enough workers would have processed at once. It is absent for
-     * the minute in progress, while the group is paused, and until workers have done some packets.
+     * Demand is the number of repositories that would have been processed at once, given enough workers. It is
+     * absent for the current minute, while the group is paused, and until workers have finished some packets.
      */
     demand?: number;
 }
@@ -983,9 +1022,9 @@ export interface RepositorySummary {
     lastMinute: number;
 }
 export interface ListStuckRepositoriesResponse {
-    /** Repos has the oldest first. Those that only lack a worker come after all others. */
+    /** Repos is sorted oldest first. Repositories that only lack a worker come last. */
     repos: StuckRepository[];
-    /** More is true if further repositories are stuck, or may be. */
+    /** More is true if there may be more stuck repositories than are listed. */
     more: boolean;
     /** Unanswered lists the partitions whose repositories are missing. */
     unanswered?: number[];
@@ -1002,7 +1041,10 @@ export interface StuckRepository {
     since?: Date;
     /** Sequence is the packet that holds up the others, or the first dead letter; 0 if there is none. */
     sequence: number;
-    /** Waiting counts the unsettled packets, or the parked ones. With waiting_capped there may be more. */
+    /**
+     * Waiting counts the unsettled or parked packets. If waiting_capped is true, the real number may be
+     * higher.
+     */
     waiting: number;
     waitingCapped?: boolean;
     /** Status is as in GetRepository, except that its remedy is the command that gets the repository moving. */
@@ -1040,11 +1082,14 @@ export interface ErasePacketResponse {
     unsearched: string[];
     /** Others lists further packets with the same packet_id, which were erased too. */
     others?: number[];
-    /** MoreMayExist is true if the repository stores too much to search all of it for such packets. */
+    /**
+     * MoreMayExist is true if the repository is too large to search completely for packets with the same
+     * packet_id.
+     */
     moreMayExist?: boolean;
     /**
-     * UnorderedRepoID is set if the id belongs to an unordered packet. Repeat the call with the id then:
-     * sequence is 0, unless the repository itself also had a packet with that id.
+     * UnorderedRepoID is set if the id belongs to an unordered packet. In that case, use the id to repeat the
+     * call. The sequence is then 0, unless the requested repository also had an ordered packet with that id.
      */
     unorderedRepoId?: string;
 }
@@ -1156,11 +1201,14 @@ export interface GetNamespaceResponse {
     limits?: Limits;
     /** Effective has the values in force: the namespace's own, or else the cluster's. */
     effective: NamespaceSettings;
-    /** Packets and bytes are what the namespace stores. Bytes includes dead_bytes. */
+    /** Packets and bytes are the number and size of the namespace's stored packets. Bytes includes dead_bytes. */
     packets: number;
-    /** Packets and bytes are what the namespace stores. Bytes includes dead_bytes. */
+    /** Packets and bytes are the number and size of the namespace's stored packets. Bytes includes dead_bytes. */
     bytes: number;
-    /** DeadBytes is the size of the dead letters and the redriven packets, which packets does not count. */
+    /**
+     * DeadBytes is the size of the dead letters and the redriven packets. The field `packets` does not count
+     * them.
+     */
     deadBytes: number;
     groups: number;
     /** Unanswered lists the partitions that are missing from packets and bytes. */
@@ -1223,8 +1271,8 @@ export interface CreateScheduleResponse {
     /** TimeZone is a name of the IANA database; empty means UTC. */
     timeZone: string;
     /**
-     * Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-     * deliver_after, created_at, unordered or id_by_content.
+     * Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+     * position, deliver_after, created_at, unordered or id_by_content.
      */
     packet: ScheduleDefinitionCodePacket;
     /** LastAt is the last time for which a packet was published; absent if there is none or it is unknown. */
@@ -1232,8 +1280,8 @@ export interface CreateScheduleResponse {
     nextAt?: Date;
 }
 /**
- * Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
- * deliver_after, created_at, unordered or id_by_content.
+ * Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+ * position, deliver_after, created_at, unordered or id_by_content.
  */
 export interface ScheduleDefinitionCodePacket {
     /** RepoID names the repository, which is the ordering key: 1 to 512 bytes of UTF-8. */
@@ -1250,7 +1298,7 @@ export interface ScheduleDefinitionCodePacket {
     timeToLiveMs?: number;
     /** Traceparent is a W3C Trace Context header value, at most 128 bytes. */
     traceparent?: string;
-    /** Cost is what the packet is expected to use of a group's budget; 0 counts as 1. */
+    /** Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1. */
     cost?: number;
 }
 /** CodePacket is one message. Only repo_id is required. */
@@ -1284,7 +1332,7 @@ export interface CodePacketInput {
      * the worker can verify it too.
      */
     contentCrc32c?: number | undefined;
-    /** Cost is what the packet is expected to use of a group's budget; 0 counts as 1. */
+    /** Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1. */
     cost?: number | undefined;
     /**
      * Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
@@ -1295,8 +1343,8 @@ export interface CodePacketInput {
     /** IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean | undefined;
     /**
-     * Depth counts the settlements through which the packet descends from a sent one: see Settlement.next. The
-     * relay sets it.
+     * Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
+     * relay sets this field.
      */
     depth?: number | undefined;
     /** Text replaces content with plain text. */
@@ -1329,8 +1377,8 @@ export interface UpdateScheduleResponse {
     /** TimeZone is a name of the IANA database; empty means UTC. */
     timeZone: string;
     /**
-     * Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-     * deliver_after, created_at, unordered or id_by_content.
+     * Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+     * position, deliver_after, created_at, unordered or id_by_content.
      */
     packet: ScheduleDefinitionCodePacket;
     /** LastAt is the last time for which a packet was published; absent if there is none or it is unknown. */
@@ -1355,8 +1403,8 @@ export interface Schedule {
     /** TimeZone is a name of the IANA database; empty means UTC. */
     timeZone: string;
     /**
-     * Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-     * deliver_after, created_at, unordered or id_by_content.
+     * Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+     * position, deliver_after, created_at, unordered or id_by_content.
      */
     packet: ScheduleDefinitionCodePacket;
     /** LastAt is the last time for which a packet was published; absent if there is none or it is unknown. */
@@ -1410,14 +1458,14 @@ export interface Worker {
     /** Id is WorkOpen.worker. It distinguishes workers with the same name. */
     id?: string;
     /**
-     * State is "healthy" if the worker takes packets: it is connected, or was a moment ago, and has missed
-     * fewer than three heartbeats. It is "busy" if a handler blocks the worker's process, which keeps its
-     * leases. Otherwise it is "draining", "breaker_open" or "unhealthy". Older nodes leave it empty.
+     * State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets:
+     * it is connected, or was a moment ago, and has missed fewer than three heartbeats. A busy worker's process
+     * is blocked by a handler, but the worker keeps its leases. Older nodes leave this field empty.
      */
     state?: string;
 }
 export interface ListSlowPacketsResponse {
-    /** Packets has the slowest first, and at most one for each repository and group. */
+    /** Packets is sorted slowest first. It has at most one packet for each repository and group. */
     packets: SlowPacket[];
     /** Unanswered names the nodes whose packets are missing. */
     unanswered: string[];
@@ -1437,25 +1485,31 @@ export interface SlowPacket {
     /** TotalMs is the sum of the four stages. */
     totalMs: number;
     /**
-     * CommitMs lasts from the arrival at the leader until a majority has stored the packet. It is the mean of
-     * the packets that were stored together, and absent if the node does not remember it.
+     * CommitMs is the time from the packet's arrival at the leader until a majority has stored it. The value
+     * is the mean over the packets that were stored together. It is absent if the node has no record of it.
      */
     commitMs?: number;
-    /** WaitMs lasts until the attempt begins. It includes deliver_after, earlier attempts and their back-offs. */
+    /**
+     * WaitMs is the time from the commit to the attempt's start. It includes deliver_after, earlier attempts
+     * and their back-offs.
+     */
     waitMs: number;
-    /** ProcessMs lasts until the worker's settlement arrives, or the lease expires. */
+    /**
+     * ProcessMs is the time from the attempt's start until the worker's settlement arrives or the lease
+     * expires.
+     */
     processMs: number;
-    /** SettleMs lasts until a majority has stored the outcome. */
+    /** SettleMs is the time from the attempt's end until a majority has stored the outcome. */
     settleMs: number;
 }
 export interface ListFindingsResponse {
     findings: Finding[];
     /** Total counts all findings, including those beyond the limit. */
     total: number;
-    /** Unknown says in words what could not be checked. All is well only if this is empty too. */
+    /** Unknown describes the checks that could not be made. Unless it is empty, findings may be missing. */
     unknown: string[];
     /**
-     * CheckedAt is when the nodes were asked. Callers share a check for two seconds, or up to ten if many
+     * CheckedAt is when the nodes were asked. The result is cached for two seconds, or up to ten if many
      * groups have work.
      */
     checkedAt?: Date;
@@ -1470,23 +1524,27 @@ export interface Finding {
      */
     severity: string;
     /**
-     * Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-     * group's repositories have the same problem, repo_id is the one that has had it longest.
+     * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
+     * affected longest.
      */
     namespace?: string;
     /**
-     * Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-     * group's repositories have the same problem, repo_id is the one that has had it longest.
+     * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
+     * affected longest.
      */
     group?: string;
     /**
-     * Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-     * group's repositories have the same problem, repo_id is the one that has had it longest.
+     * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
+     * affected longest.
      */
     repoId?: string;
     /**
-     * Namespace, group, repo_id and node name the subject. All are empty if it is the cluster. If several of a
-     * group's repositories have the same problem, repo_id is the one that has had it longest.
+     * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
+     * affected longest.
      */
     node?: string;
     /** Title says in a few words what is wrong, without naming the subject. */
@@ -1495,23 +1553,23 @@ export interface Finding {
     reason: string;
     remedy: string;
     /**
-     * Command mends the problem or shows more of it. It is quoted for a shell, has --namespace if that is
-     * needed, and lacks the program's name.
+     * Command fixes the problem or shows details. It is quoted for a shell, and includes --namespace if
+     * needed. It does not include the program's name.
      */
     command?: string;
     /** Since is when the problem began; absent if that is unknown. */
     since?: Date;
 }
 export interface GetFiguresResponse {
-    /** Points are sorted by time. A step for which no node has figures has no point. */
+    /** Points are sorted by time. An interval is omitted if no node has figures for it. */
     points: FigurePoint[];
     /** StepMs is the time that one point covers. */
     stepMs: number;
     /** Now is the cluster's time. */
     now?: Date;
     /**
-     * NextSince is the next request's since. Its answer may repeat recent points, which replace the earlier
-     * ones.
+     * NextSince is the value of `since` for the next request. If the next response repeats a point, use the
+     * new values.
      */
     nextSince?: Date;
     /** Namespace is set if the figures are those of one namespace. */
@@ -1519,17 +1577,20 @@ export interface GetFiguresResponse {
     /** Unanswered names the nodes that did not answer. */
     unanswered?: string[];
 }
-/** FigurePoint has the figures of one step. */
+/** FigurePoint has the figures of one time interval. */
 export interface FigurePoint {
-    /** At is the step's end. */
+    /** At is the end of the interval. */
     at?: Date;
-    /** Partial is true if a node's share is missing, so that the rates and the age are too low. */
+    /** Partial is true if a node's figures are missing. The rates and oldest_seconds are then too low. */
     partial?: boolean;
-    /** Accepted and settled are packets a second. A packet is settled once by each group and attempt. */
+    /** Accepted and settled are in packets per second. Each attempt in each group counts as one settlement. */
     accepted: number;
-    /** Accepted and settled are packets a second. A packet is settled once by each group and attempt. */
+    /** Accepted and settled are in packets per second. Each attempt in each group counts as one settlement. */
     settled: number;
-    /** Refused is the refused packets and requests a second. It is absent for a namespace. */
+    /**
+     * Refused is the number of refused packets and requests per second. It is absent in the figures of a
+     * namespace.
+     */
     refused?: number;
     /**
      * OldestSeconds is the age of the oldest waiting packet in the repositories that are stuck, leased or next
@@ -1544,13 +1605,13 @@ export interface FigurePoint {
     /** WaitMs is the time from a packet's acceptance to its delivery. It is absent without deliveries. */
     waitMs?: Percentiles;
     /**
-     * Nodes counts the members, and nodes_up those that run. These and the next two fields are 0 for a
-     * namespace.
+     * Nodes counts all members, and nodes_up counts the running members. For a namespace, these and the next
+     * two fields are 0.
      */
     nodes?: number;
     nodesUp?: number;
     /**
-     * Leaderless counts the partitions without a leader, and lacking_copies those that lack a leader or a
+     * Leaderless counts the partitions without a leader. lacking_copies also includes partitions that lack a
      * durable copy.
      */
     leaderless?: number;
@@ -1612,13 +1673,13 @@ export interface Node {
      */
     clockOffsetMs?: number;
     /**
-     * DrainRequested is true from DrainNode until its undo, also while the node is down. A node that is only
-     * stopping has the state draining without it.
+     * DrainRequested is true after DrainNode until the drain is cancelled, even while the node is down. It is
+     * false for a node that has the state "draining" only because it is shutting down.
      */
     drainRequested?: boolean;
     /**
-     * ZoneWarning is text for the operator. It is set if the cluster needs this node to survive the loss of a
-     * zone, so that its drain or removal would give that up.
+     * ZoneWarning is text for the operator. It is set if draining or removing this node would leave the
+     * cluster unable to survive the loss of a zone.
      */
     zoneWarning?: string;
 }
@@ -1679,26 +1740,29 @@ export interface UpdateSafety {
     /** Reason is text for the operator. */
     reason: string;
 }
-/** Zone is the nodes that were started with one --zone, such as those of a data centre. */
+/** Zone describes the nodes that were started with the same --zone, for example in one data centre. */
 export interface Zone {
     /** Name is empty for the nodes without a zone. */
     name: string;
-    /** Nodes are the names of its nodes. */
+    /** Nodes lists the names of the zone's nodes. */
     nodes: string[];
-    /** Voters and leaders count the partitions' voters and leaders on its nodes. */
+    /** Voters and leaders count the partitions' voters and leaders in this zone. */
     voters: number;
-    /** Voters and leaders count the partitions' voters and leaders on its nodes. */
+    /** Voters and leaders count the partitions' voters and leaders in this zone. */
     leaders: number;
-    /** Drained is true from DrainZone until its undo. */
+    /** Drained is true after DrainZone, until the drain is cancelled. */
     drained?: boolean;
-    /** RoundTrips has an entry for each zone that its nodes reach, and for this zone if it has several nodes. */
+    /**
+     * RoundTrips has an element for each zone that is reachable from this zone. A zone with several nodes also
+     * lists itself.
+     */
     roundTrips?: RoundTrip[];
     /** LossSurvived is true if all partitions and the meta group would keep a majority without the zone. */
     lossSurvived: boolean;
-    /** LossEffect is text for the operator: what the zone's loss would do. */
+    /** LossEffect explains to the operator what would happen if the zone were lost. */
     lossEffect: string;
 }
-/** RoundTrip is the median of the times that a zone's nodes measure to the nodes of a zone. */
+/** RoundTrip is the median round-trip time from the nodes of one zone to the nodes of the named zone. */
 export interface RoundTrip {
     zone: string;
     ms: number;
@@ -1903,11 +1967,11 @@ export interface AuditRecord {
     count: number;
 }
 export interface LookupPacketRequest {
-    /** Group, unless empty, limits the response's groups to this one. */
+    /** Group, if set, limits the response to this group. */
     group?: string | undefined;
     /**
-     * Preview, unless 0, replaces the content by at most this many bytes of it, decompressed, and cuts each
-     * result to the same size. It is at most 8,388,608.
+     * Preview, if set, requests only this many bytes of the decompressed content and of each result. It is at
+     * most 8,388,608.
      */
     preview?: number | undefined;
 }
@@ -1917,27 +1981,33 @@ export interface ReadPacketsRequest {
     /** Limit is the page size: at most 1,000; 0 means 100. */
     limit?: number | undefined;
     /**
-     * WaitMs, at most 60,000, is how long to wait if the repository's head is below from, or if it has never
-     * had a packet. Older nodes ignore this field.
+     * WaitMs is how long to wait if the repository has not reached the sequence `from` yet, or has never had a
+     * packet. It is at most 60,000. Older nodes ignore this field.
      */
     waitMs?: number | undefined;
 }
 export interface ReadLaneRequest {
     repo?: string | undefined;
-    /** Group may be empty. Stored packets are then waiting, and all others passed. */
+    /**
+     * Group is optional. Without a group, stored packets have the state "waiting", and all other packets
+     * "passed".
+     */
     group?: string | undefined;
     /**
-     * From is the first sequence to return. With 0, the page starts shortly before the group's next packet, or
-     * else ends with the newest packet.
+     * From is the first sequence to return. With 0, the page starts shortly before the group's next packet. If
+     * there is no next packet, the page ends with the newest packet.
      */
     from?: number | undefined;
     /** Limit is the page size: at most 200; 0 means 50. */
     limit?: number | undefined;
 }
 export interface SearchRepositoriesRequest {
-    /** Prefix is the beginning of the name. Case counts. It is the only condition that shortens the search. */
+    /**
+     * Prefix selects names that begin with this text, case-sensitively. No other condition makes the search
+     * faster.
+     */
     prefix?: string | undefined;
-    /** Contains is any part of the name, in any case. */
+    /** Contains selects names that contain this text. Case is ignored. */
     contains?: string | undefined;
     /**
      * PacketID is the id of a packet that waits, or was accepted within the dedup window. It needs the
@@ -1957,7 +2027,7 @@ export interface SearchPacketsRequest {
     cursor?: string | undefined;
 }
 export interface GetRepositoryRequest {
-    /** Group, unless empty, limits the response's groups to this one. */
+    /** Group, if set, limits the response to this group. */
     group?: string | undefined;
 }
 export interface ResolveRepositoryRequest {
@@ -1983,7 +2053,7 @@ export interface ListDeadLettersRequest {
      * although it has a cursor.
      */
     errorText?: string | undefined;
-    /** Export returns lines instead of dead. */
+    /** Export makes the response use the field `lines` instead of the field `dead`. */
     export?: boolean | undefined;
 }
 export interface CountDeadLettersRequest {
@@ -1991,16 +2061,16 @@ export interface CountDeadLettersRequest {
     reason?: string | undefined;
     /** ErrorGroup is the id of an ErrorGroup. */
     errorGroup?: string | undefined;
-    /** ErrorText is any part of last_error, in any case. */
+    /** ErrorText selects dead letters whose last_error contains this text. Case is ignored. */
     errorText?: string | undefined;
     /**
-     * Since and until are as in ListDeadLettersRequest. The count ends at the time of its first step, at the
-     * latest.
+     * Since and until are as in ListDeadLettersRequest. Dead letters that are newer than the first call are
+     * never counted.
      */
     since?: Date | undefined;
     /**
-     * Since and until are as in ListDeadLettersRequest. The count ends at the time of its first step, at the
-     * latest.
+     * Since and until are as in ListDeadLettersRequest. Dead letters that are newer than the first call are
+     * never counted.
      */
     until?: Date | undefined;
     cursor?: string | undefined;
@@ -2065,8 +2135,8 @@ export interface CreateGroupRequest {
     /** Lease is how long a worker may hold a repository without a renewal. */
     leaseMs?: number | undefined;
     /**
-     * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
-     * beyond it.
+     * MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+     * grow beyond it.
      */
     maxBatch?: number | undefined;
     /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
@@ -2079,8 +2149,9 @@ export interface CreateGroupRequest {
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy?: string | undefined;
     /**
-     * RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means
-     * no limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m".
+     * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+     * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+     * fields.
      */
     rateLimit?: number | string | undefined;
     /**
@@ -2106,8 +2177,8 @@ export interface CreateGroupRequest {
      */
     variant?: string | undefined;
     /**
-     * VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-     * share only adds repositories.
+     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+     * chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string | undefined;
     /**
@@ -2116,8 +2187,8 @@ export interface CreateGroupRequest {
      */
     variantMatch?: string | undefined;
     /**
-     * VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-     * failures. It is in hundredths of a percent; 0 means never.
+     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+     * in hundredths of a percent of the settlements; 0 means never.
      */
     variantMaxFailures?: string | undefined;
     /**
@@ -2134,9 +2205,12 @@ export interface CreateGroupRequest {
      * repository has the same value. Empty delivers every packet.
      */
     newestBy?: string | undefined;
-    /** Debounce delays a packet that has such a value until no later one has arrived for this long. */
+    /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
     debounceMs?: number | undefined;
-    /** DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound. */
+    /**
+     * DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+     * limit.
+     */
     debounceMaxMs?: number | undefined;
     /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
     stopSuperseded?: boolean | undefined;
@@ -2147,7 +2221,7 @@ export interface CreateGroupRequest {
      * set like rate_limit.
      */
     budget?: number | string | undefined;
-    /** BudgetPeriod is like rate_period. */
+    /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
     budgetPeriodMs?: number | undefined;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number | undefined;
@@ -2169,8 +2243,8 @@ export interface UpdateGroupRequest {
     /** Lease is how long a worker may hold a repository without a renewal. */
     leaseMs?: number | undefined;
     /**
-     * MaxBatch is how many packets of one repository a worker gets at once. From 32 on, a lease may grow
-     * beyond it.
+     * MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+     * grow beyond it.
      */
     maxBatch?: number | undefined;
     /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
@@ -2183,8 +2257,9 @@ export interface UpdateGroupRequest {
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy?: string | undefined;
     /**
-     * RateLimit limits the packets that all the group's workers together get within any rate_period; 0 means
-     * no limit. Setting it without rate_period makes the period a second. JSON also takes both as "50/m".
+     * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+     * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+     * fields.
      */
     rateLimit?: number | string | undefined;
     /**
@@ -2210,8 +2285,8 @@ export interface UpdateGroupRequest {
      */
     variant?: string | undefined;
     /**
-     * VariantShare is that share, in hundredths of a percent. Repositories are chosen by name, so raising the
-     * share only adds repositories.
+     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
+     * chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string | undefined;
     /**
@@ -2220,8 +2295,8 @@ export interface UpdateGroupRequest {
      */
     variantMatch?: string | undefined;
     /**
-     * VariantMaxFailures stops the variant when a larger share of its recent settlements at one node are
-     * failures. It is in hundredths of a percent; 0 means never.
+     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
+     * in hundredths of a percent of the settlements; 0 means never.
      */
     variantMaxFailures?: string | undefined;
     /**
@@ -2238,9 +2313,12 @@ export interface UpdateGroupRequest {
      * repository has the same value. Empty delivers every packet.
      */
     newestBy?: string | undefined;
-    /** Debounce delays a packet that has such a value until no later one has arrived for this long. */
+    /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
     debounceMs?: number | undefined;
-    /** DebounceMax bounds that delay, counted from the oldest packet that was replaced; 0 means no bound. */
+    /**
+     * DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+     * limit.
+     */
     debounceMaxMs?: number | undefined;
     /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
     stopSuperseded?: boolean | undefined;
@@ -2251,7 +2329,7 @@ export interface UpdateGroupRequest {
      * set like rate_limit.
      */
     budget?: number | string | undefined;
-    /** BudgetPeriod is like rate_period. */
+    /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
     budgetPeriodMs?: number | undefined;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number | undefined;
@@ -2260,9 +2338,9 @@ export interface ListGroupsRequest {
     /** Counts also requests each group's counts, for which all partitions are asked. */
     counts?: boolean | undefined;
     /**
-     * By is the order of a page: "name", which is the default, "dead" for the most dead letters first, or
-     * "behind". That order starts with the groups that are stalled or falling behind, by their oldest packet,
-     * and then has those that need longest to catch up. A key that may only read gets a page by name, without
+     * By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind". With "behind",
+     * groups that are stalled or falling behind come first, sorted by their oldest packet. The groups that need
+     * longest to catch up follow. A key with only the read permission gets a page sorted by name, without
      * counts and flow.
      */
     by?: string | undefined;
@@ -2298,15 +2376,15 @@ export interface ListStuckRepositoriesRequest {
     limit?: number | undefined;
 }
 export interface CancelPacketRequest {
-    /** Group, unless empty, is the only group that loses the packet. */
+    /** Group, if set, cancels the packet only in this group. */
     group?: string | undefined;
 }
 export interface ErasePacketRequest {
     /** WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no wait. */
     waitMs?: number | undefined;
     /**
-     * Forgotten also accepts a packet_id of which the cluster has no record: that of a packet that was settled
-     * before the dedup window, or refused. A mistyped id is then not noticed.
+     * Forgotten makes the call accept an unknown packet_id. Use it for a packet that was refused, or was
+     * settled before the dedup window. The call then cannot detect a mistyped id.
      */
     forgotten?: boolean | undefined;
 }
@@ -2362,8 +2440,8 @@ export interface CreateScheduleRequest {
     /** TimeZone is a name of the IANA database; empty means UTC. */
     timeZone?: string | undefined;
     /**
-     * Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-     * deliver_after, created_at, unordered or id_by_content.
+     * Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+     * position, deliver_after, created_at, unordered or id_by_content.
      */
     packet?: CodePacketInput | undefined;
 }
@@ -2373,8 +2451,8 @@ export interface UpdateScheduleRequest {
     /** TimeZone is a name of the IANA database; empty means UTC. */
     timeZone?: string | undefined;
     /**
-     * Packet is published at each time. Its content has at most 64 KiB. It must have no packet_id, position,
-     * deliver_after, created_at, unordered or id_by_content.
+     * Packet is published at each scheduled time. Its content has at most 64 KiB. It must have no packet_id,
+     * position, deliver_after, created_at, unordered or id_by_content.
      */
     packet?: CodePacketInput | undefined;
 }
@@ -2399,7 +2477,7 @@ export interface ListGroupWorkersRequest {
 export interface ListSlowPacketsRequest {
     /** Group selects one group's packets; empty selects all groups. */
     group?: string | undefined;
-    /** All selects all namespaces instead of the call's. It needs a key of the whole cluster. */
+    /** All selects all namespaces instead of only the call's namespace. It needs a cluster-wide key. */
     all?: boolean | undefined;
     /** Limit is at most 200; 0 means 20. */
     limit?: number | undefined;
@@ -2418,8 +2496,8 @@ export interface DrainNodeRequest {
 }
 export interface PreferZonesRequest {
     /**
-     * Zones are in the order of preference. A partition is led in the first of them that has a current replica
-     * of it. An empty list removes the preference.
+     * Zones are in the order of preference. A partition's leader is placed in the first listed zone that has
+     * an up-to-date replica. An empty list removes the preference.
      */
     zones?: readonly string[] | undefined;
 }
@@ -2446,8 +2524,8 @@ export interface CreateKeyRequest {
     /** WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one is generated. */
     webhookSecret?: string | undefined;
     /**
-     * Cluster selects the keys of the whole cluster instead of those of the call's namespace. They may have
-     * admin, monitor or read.
+     * Cluster selects the cluster-wide keys instead of the keys of the call's namespace. Cluster-wide keys may
+     * have the permissions admin, monitor and read.
      */
     cluster?: boolean | undefined;
 }
@@ -2507,14 +2585,14 @@ export declare class Admin {
      */
     readLane(request?: ReadLaneRequest, options?: AdminOptions): Promise<ReadLaneResponse>;
     /**
-     * SearchRepositories finds repositories by name, or by the id of a packet, in the order of their names. It
-     * includes those without stored packets. Each call is one bounded step, and may return a cursor without
-     * matches.
+     * SearchRepositories finds repositories by name or by packet id, including repositories without stored
+     * packets. Matches are sorted by name. Each call does a limited amount of work, so it may return a cursor
+     * but no matches.
      */
     searchRepositories(request?: SearchRepositoriesRequest, options?: AdminOptions): Promise<SearchRepositoriesResponse>;
     /**
-     * SearchPackets finds a text in one repository's stored packets, including its dead letters, lowest
-     * sequence first. Each call is one bounded step, and may return a cursor without matches.
+     * SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence first.
+     * Each call does a limited amount of work, so it may return a cursor but no matches.
      */
     searchPackets(request?: SearchPacketsRequest, options?: AdminOptions): Promise<SearchPacketsResponse>;
     /** GetRepository returns a repository's newest sequence, its backlog and each group's progress. */
@@ -2530,8 +2608,8 @@ export declare class Admin {
     /** ListDeadLetters returns a group's dead letters, lowest sequence first. */
     listDeadLetters(group: string, request?: ListDeadLettersRequest, options?: AdminOptions): Promise<ListDeadLettersResponse>;
     /**
-     * CountDeadLetters counts a group's dead letters by reason and error. Each call is one bounded step:
-     * repeat it with the cursor, and add up the answers.
+     * CountDeadLetters counts a group's dead letters by reason and error. Each call examines a limited number
+     * of them. Repeat the call with the cursor, and add up the counts.
      */
     countDeadLetters(group: string, request?: CountDeadLettersRequest, options?: AdminOptions): Promise<CountDeadLettersResponse>;
     /**
@@ -2560,8 +2638,8 @@ export declare class Admin {
      */
     deleteGroup(group: string, options?: AdminOptions): Promise<DeleteGroupResponse>;
     /**
-     * ListGroups returns all groups, sorted by name. With by, contains, limit or offset it returns one page of
-     * them, with their counts and flow, which may be a few seconds old.
+     * ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it
+     * returns one page. A page includes each group's counts and flow, which may be a few seconds old.
      */
     listGroups(request?: ListGroupsRequest, options?: AdminOptions): Promise<ListGroupsResponse>;
     /** GetGroup returns one group. */
@@ -2584,13 +2662,13 @@ export declare class Admin {
      */
     listRepositories(request?: ListRepositoriesRequest, options?: AdminOptions): Promise<ListRepositoriesResponse>;
     /**
-     * ListStuckRepositories returns a group's repositories that do not move by themselves, and why. It reads
-     * indexes, so its cost does not depend on the number of repositories.
+     * ListStuckRepositories returns the repositories in which a group makes no progress without intervention,
+     * and the causes. It reads indexes, so its cost does not depend on the number of repositories.
      */
     listStuckRepositories(group: string, request?: ListStuckRepositoriesRequest, options?: AdminOptions): Promise<ListStuckRepositoriesResponse>;
     /**
-     * CancelPacket withdraws a packet from all groups that have not settled it, or from one. A lease on it
-     * ends.
+     * CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their
+     * leases on the packet end.
      */
     cancelPacket(repo: string, packet: number | string, request?: CancelPacketRequest, options?: AdminOptions): Promise<CancelPacketResponse>;
     /**
@@ -2634,14 +2712,14 @@ export declare class Admin {
      */
     listSlowPackets(request?: ListSlowPacketsRequest, options?: AdminOptions): Promise<ListSlowPacketsResponse>;
     /**
-     * ListFindings returns what needs attention, worst first. A key of the whole cluster gets the findings of
-     * the nodes and of all namespaces, and a namespace's key those that concern its namespace. The call also
-     * succeeds while nodes are away, and then says what is unknown.
+     * ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the
+     * nodes and of all namespaces. A namespace's key gets only the findings that concern its namespace. If
+     * nodes are unreachable, the call still succeeds, and lists the checks that it could not make.
      */
     listFindings(request?: ListFindingsRequest, options?: AdminOptions): Promise<ListFindingsResponse>;
     /**
-     * GetFigures returns the traffic and the latencies of the last hour: those of the cluster, or for a
-     * namespace's key those of its namespace.
+     * GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only the
+     * figures of its namespace.
      */
     getFigures(request?: GetFiguresRequest, options?: AdminOptions): Promise<GetFiguresResponse>;
     /** DescribeCluster returns the cluster's nodes and partitions. */
@@ -2654,8 +2732,8 @@ export declare class Admin {
     /** RemoveNode permanently removes a node from the cluster. */
     removeNode(node: string, options?: AdminOptions): Promise<RemoveNodeResponse>;
     /**
-     * PreferZones sets the zones in which the leaders should stand. It returns once the setting is recorded,
-     * before the leaders have moved. DescribeCluster shows the setting.
+     * PreferZones sets the preferred zones for the leaders. It returns once the setting is recorded, before
+     * the leaders have moved. DescribeCluster shows the setting.
      */
     preferZones(request?: PreferZonesRequest, options?: AdminOptions): Promise<PreferZonesResponse>;
     /**
@@ -2676,6 +2754,6 @@ export declare class Admin {
     revokeKey(name: string, request?: RevokeKeyRequest, options?: AdminOptions): Promise<RevokeKeyResponse>;
     /** ListKeys lists the keys of a namespace, or those of the whole cluster, sorted by name. */
     listKeys(request?: ListKeysRequest, options?: AdminOptions): Promise<ListKeysResponse>;
-    /** ListAudit lists who changed what, by default oldest first. */
+    /** ListAudit lists the audit records, by default oldest first. */
     listAudit(request?: ListAuditRequest, options?: AdminOptions): Promise<ListAuditResponse>;
 }

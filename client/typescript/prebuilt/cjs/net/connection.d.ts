@@ -1,10 +1,10 @@
 import { Nodes } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses } from "./platform.js";
 import { type Settings } from "./settings.js";
-/** One request to one node. */
+/** The description of one HTTP request to a node. */
 export interface Request {
     method: "GET" | "POST" | "DELETE";
-    /** Escaped, with its query. */
+    /** The escaped path, including the query. */
     path: string;
     /** Bytes are sent as protobuf, and an object as JSON. */
     body?: Uint8Array | object | undefined;
@@ -12,30 +12,30 @@ export interface Request {
     signal?: AbortSignal | undefined;
     /** The request fails if the node sends nothing for this long while the client waits for it. Default: 10 s. */
     silenceMs?: number;
-    /** The request does not keep the process alive, nor count as the use of its node. */
+    /** If true, the request does not keep the process alive, and does not mark its node as in use. */
     background?: boolean;
-    /** A status from 300 on whose body is an answer, not an error. */
+    /** An HTTP status of 300 or higher that is treated as a success. */
     accept?: number | undefined;
 }
-/** Ends a call early. */
+/** Options that end a call early. */
 export interface CallOptions {
-    /** Makes the call reject with the signal's reason. What was already sent may still take effect. */
+    /** Makes the call reject with the signal's reason. A request that was already sent may still take effect. */
     signal?: AbortSignal | undefined;
     /** How long to keep trying. Default: the client's `timeoutMs`. */
     timeoutMs?: number | undefined;
 }
 export interface RetryOptions extends CallOptions {
-    /** The request may be sent again although its outcome is unknown. */
+    /** Whether the request is safe to repeat when its outcome is unknown. */
     repeatable?: boolean;
     tries?: number;
 }
 export declare const SILENCE_MS = 10000;
-/** The client's way to its cluster: requests to a chosen node, and calls that continue at another node if one fails. */
+/** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
 export declare class Connection {
     readonly settings: Settings;
     readonly platform: Platform;
     readonly timeoutMs: number;
-    /** The given addresses, and after them the nodes that were discovered. */
+    /** The configured addresses, followed by the discovered addresses. */
     readonly addresses: string[];
     readonly nodes: Nodes;
     private readonly transport;
@@ -46,20 +46,20 @@ export declare class Connection {
     /** Aborts with a ClosedError when the client is closed. */
     get closed(): AbortSignal;
     get pulses(): Pulses | undefined;
-    /** The node to use, until it is reported as failed or a nearer one answers. Await `nodes.measure` first. */
+    /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
     get address(): string;
     /** Moves on to the next node, unless another request has done so already. */
     failed(address: string): void;
     private probe;
-    /** Adds a node that has identified itself as a member of the cluster. The oldest discovered one makes room. */
+    /** Adds the address of a confirmed cluster member. If the list is full, the oldest discovered address is removed. */
     add(address: string): void;
-    /** Completes an address that the node at `from` has advertised, unless it is of no use to this client. */
+    /** Returns the full form of an address that the node at `from` has advertised, or undefined if this client cannot use the address. */
     advertised(host: string, from: string): string | undefined;
     /** Adds the cluster's other nodes in the background, unless that was done recently. */
     discover(): void;
     /**
      * Sends a request once, and resolves when the headers of a successful answer have arrived. The caller must read the
-     * body. This and the reading throw a WaystationError, or the reason of the request's signal.
+     * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
      */
     stream(address: string, request: Request): Promise<HttpResponse>;
     /** Like `stream`, but returns the whole body. */
@@ -67,15 +67,15 @@ export declare class Connection {
     /** Like `send`, but parses the body. */
     jsonAt<T>(address: string, request: Request): Promise<T>;
     /**
-     * Runs attempt with one node after another, until it succeeds, fails for good, or the time is up. After an unknown
-     * outcome it is run again only if it is repeatable.
+     * Calls `attempt` with one node after another, until it succeeds, fails permanently or times out. After an unknown
+     * outcome, `attempt` is called again only if `options.repeatable` is true.
      */
     retry<T>(options: RetryOptions, attempt: (address: string, leftMs: number) => Promise<T>): Promise<T>;
     /** Calls a JSON route at any node. A GET is repeatable unless the options say otherwise. */
     json<T>(request: Request, options?: RetryOptions): Promise<T>;
-    /** How much longer than on a local network a request of this size may take. TCP carries 16 KiB in each round trip if 1 % is lost. */
+    /** Returns the extra time to allow for sending to a distant node. It assumes 16 KiB per round trip, which TCP achieves at 1 % loss. */
     transitMs(address: string, bytes: number): number;
-    /** How long a node may take for a worker's request. A healthy one answers at once, but a slow link needs time for a large body. */
+    /** Returns the timeout for a worker's request. It grows with the size of the body, because the link may be slow. */
     answerLimitMs(address: string, bytes: number): number;
     close(): void;
 }

@@ -15,12 +15,12 @@ const MAX_ADDRESSES = 64;
 exports.SILENCE_MS = 10_000;
 const MAX_ANSWER = 256 << 20;
 const PROBE = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
-/** The client's way to its cluster: requests to a chosen node, and calls that continue at another node if one fails. */
+/** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
 class Connection {
     settings;
     platform;
     timeoutMs;
-    /** The given addresses, and after them the nodes that were discovered. */
+    /** The configured addresses, followed by the discovered addresses. */
     addresses;
     nodes;
     transport;
@@ -42,7 +42,7 @@ class Connection {
     get pulses() {
         return this.transport.pulses;
     }
-    /** The node to use, until it is reported as failed or a nearer one answers. Await `nodes.measure` first. */
+    /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
     get address() {
         return this.nodes.pick(this.current % this.addresses.length);
     }
@@ -59,11 +59,11 @@ class Connection {
             return status === PROBE.accept ? "unready" : "serving";
         }
         catch (error) {
-            // A proxy may refuse the route, which is an answer too.
+            // An HTTP refusal still counts as serving, because a proxy may block only the probe's route.
             return error instanceof errors_js_1.WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
         }
     }
-    /** Adds a node that has identified itself as a member of the cluster. The oldest discovered one makes room. */
+    /** Adds the address of a confirmed cluster member. If the list is full, the oldest discovered address is removed. */
     add(address) {
         if (this.addresses.includes(address))
             return;
@@ -71,7 +71,7 @@ class Connection {
         if (this.addresses.push(address) > given + MAX_ADDRESSES)
             this.addresses.splice(given, 1);
     }
-    /** Completes an address that the node at `from` has advertised, unless it is of no use to this client. */
+    /** Returns the full form of an address that the node at `from` has advertised, or undefined if this client cannot use the address. */
     advertised(host, from) {
         try {
             const address = this.settings.origin(`${new URL(from).protocol}//${host}`);
@@ -79,7 +79,7 @@ class Connection {
             return unspecified || ((0, settings_js_1.isLoopback)(address) && !(0, settings_js_1.isLoopback)(from)) ? undefined : address;
         }
         catch {
-            return undefined; // it has no host, or would expose the key
+            return undefined; // the address is invalid, or using it would send the key without TLS
         }
     }
     /** Adds the cluster's other nodes in the background, unless that was done recently. */
@@ -101,7 +101,7 @@ class Connection {
     }
     /**
      * Sends a request once, and resolves when the headers of a successful answer have arrived. The caller must read the
-     * body. This and the reading throw a WaystationError, or the reason of the request's signal.
+     * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
      */
     async stream(address, request) {
         const { method, path, body, signal, silenceMs = exports.SILENCE_MS } = request;
@@ -198,8 +198,8 @@ class Connection {
         return parseJson(await this.send(address, request));
     }
     /**
-     * Runs attempt with one node after another, until it succeeds, fails for good, or the time is up. After an unknown
-     * outcome it is run again only if it is repeatable.
+     * Calls `attempt` with one node after another, until it succeeds, fails permanently or times out. After an unknown
+     * outcome, `attempt` is called again only if `options.repeatable` is true.
      */
     async retry(options, attempt) {
         const deadline = performance.now() + (options.timeoutMs ?? this.timeoutMs);
@@ -215,7 +215,7 @@ class Connection {
             catch (error) {
                 if (!(error instanceof errors_js_1.WaystationError) || options.signal?.aborted)
                     throw error;
-                const ofNode = error.cause !== undefined; // another node may have a better certificate or port
+                const ofNode = error.cause !== undefined; // a network error, such as a bad certificate, may affect only this node
                 if (ofNode || error.code === "UNAVAILABLE" || error.code === "UNKNOWN")
                     this.failed(address);
                 if (!error.retriable && !(ofNode && failures < this.addresses.length))
@@ -233,16 +233,16 @@ class Connection {
     json(request, options = {}) {
         const { signal = request.signal, repeatable = request.method === "GET" } = options;
         return this.retry({ ...options, signal, repeatable }, (address, leftMs) => {
-            // A request that cannot be repeated gains nothing from leaving a slow node early.
+            // A request that cannot be retried at another node waits for the whole remaining time.
             const silenceMs = request.silenceMs ?? Math.min(leftMs, repeatable ? exports.SILENCE_MS : Infinity);
             return this.jsonAt(address, { ...request, signal, silenceMs });
         });
     }
-    /** How much longer than on a local network a request of this size may take. TCP carries 16 KiB in each round trip if 1 % is lost. */
+    /** Returns the extra time to allow for sending to a distant node. It assumes 16 KiB per round trip, which TCP achieves at 1 % loss. */
     transitMs(address, bytes) {
         return (4 + bytes / (16 << 10)) * this.nodes.at(address).roundTripMs;
     }
-    /** How long a node may take for a worker's request. A healthy one answers at once, but a slow link needs time for a large body. */
+    /** Returns the timeout for a worker's request. It grows with the size of the body, because the link may be slow. */
     answerLimitMs(address, bytes) {
         return (this.addresses.length > 1 ? 2000 : 10_000) + bytes / 100 + this.transitMs(address, 0);
     }

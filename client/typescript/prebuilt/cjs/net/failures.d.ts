@@ -1,6 +1,6 @@
 import { type WaystationError } from "../errors.js";
 import type { HttpResponse } from "./platform.js";
-/** An error as JSON answers have it. */
+/** The JSON form of an error. */
 export interface JsonError {
     code?: string;
     field?: string;

@@ -1,3 +1,3 @@
 import type { Platform } from "./platform.js";
-/** The platform of Node.js. Its HTTP client is faster than its fetch, and takes certificates. */
+/** The platform for Node.js. It uses node:http, which is faster than fetch and accepts custom certificates. */
 export declare const nodePlatform: Platform;

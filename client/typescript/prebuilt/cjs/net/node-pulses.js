@@ -2,10 +2,10 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.startPulseThread = startPulseThread;
 exports.repeatInThread = repeatInThread;
-// Pulses show a node that a silent worker is busy, and not frozen. One thread sends those of all streams: a blocked
-// event loop does not stop it, and whatever suspends the process does.
+// Pulses show a node that a silent worker is busy, and not frozen. A separate thread sends the pulses of all streams.
+// The thread keeps running while the event loop is blocked, but stops when the whole process is suspended.
 const node_worker_threads_1 = require("node:worker_threads");
-/** The thread's program. It is a text, so that bundlers neither lose nor rewrite it. */
+/** The thread's source code. It is a string, so that bundlers neither drop nor rewrite it. */
 const PROGRAM = `
 const { parentPort } = require("node:worker_threads");
 const clients = { "http:": require("node:http"), "https:": require("node:https") };
@@ -33,9 +33,9 @@ parentPort.postMessage("");
 `;
 let thread;
 let started;
-/** Who waits for the first pulse of a stream, by its path. */
+/** Maps a stream's path to the callback that waits for the stream's first pulse. */
 const waiting = new Map();
-/** Starts the thread, unless it runs. It does not keep the process alive. */
+/** Starts the pulse thread if it is not running yet. The thread does not keep the process alive. */
 function startPulseThread() {
     return (started ??= new Promise((resolve, reject) => {
         // The application's loaders and preloaded modules must not run a second time.

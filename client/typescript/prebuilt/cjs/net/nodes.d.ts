@@ -1,24 +1,24 @@
 export type NodeState = "unknown" | "serving" | "unready" | "down";
-/** What is known about one address. */
+/** The state of the node at one address. */
 export declare class Node {
     readonly address: string;
-    /** Requests set these, and each tick resets them. */
+    /** Requests set `sent` and `heard` when they send or receive data. Each tick resets both flags. */
     sent: boolean;
     heard: boolean;
-    /** The open requests. Each function ends one, because the node is silent. */
+    /** One abort function for each open request. The functions are called when the node stops answering. */
     readonly requests: Set<() => void>;
     state: NodeState;
-    /** The shortest since the node was last down. */
+    /** The shortest round trip since the node was last down. */
     roundTripMs: number;
     samples: number;
     avoidUntil: number;
-    /** A lasting stream should move: this node is certainly far, or is not ready. */
+    /** Whether long-lived streams should move to another node, because this node is far or not ready. */
     shouldLeave: boolean;
     probe: AbortController | undefined;
     answeredAt: number;
     waitingSince: number;
     waitedMs: number;
-    /** Requests have sent or received since the last probe began. */
+    /** Whether any request has sent or received data since the last probe began. */
     active: boolean;
     private probedAt;
     private failures;
@@ -26,7 +26,7 @@ export declare class Node {
     hasWaited(ms: number, roundTrips: number): boolean;
     get overdue(): boolean;
     get inOrder(): boolean;
-    /** Takes note of the requests' activity, and reports whether a probe is due. Above `limitMs`, a node is far. */
+    /** Records recent traffic, and reports whether a probe is due. A round trip above `limitMs` counts as far. */
     onTick(now: number, limitMs: number): boolean;
     record(state: NodeState, tookMs: number, now: number): void;
 }
@@ -42,22 +42,22 @@ export declare class Nodes {
     /** `ask` probes one address, and never rejects. */
     constructor(addresses: readonly string[], ask: (address: string, signal: AbortSignal) => Promise<NodeState>);
     at(address: string): Node;
-    /** Returns the first near address from the index `from` on. If no node is in order, it only avoids those that do not answer. */
+    /** Returns the address of the first near, healthy node, starting at index `from`. If there is none, it prefers any node that answers. */
     pick(from: number): string;
     /** Makes `pick` prefer any other node for a few seconds. */
     avoid(address: string): void;
-    /** Resolves once the first probes allow `pick` to choose. It is undefined if they already do. */
+    /** Returns a promise that resolves when `pick` has enough measurements, or undefined if no wait is needed. */
     measure(): Promise<void> | undefined;
     /** Probes the nodes for as long as there are requests. */
     watch(): void;
     private startTicker;
-    /** Ends the probes too: one that is still connecting would keep the process alive. */
+    /** Stops the ticker. It also aborts the probes, because a probe that is still connecting would keep the process alive. */
     private rest;
     private get all();
-    /** The longest round trip that counts as near; Infinity if no node is in order. */
+    /** The longest round trip that counts as near, or Infinity if no node is healthy. */
     private get nearLimitMs();
     private tick;
-    /** Gives a node up if another has answered meanwhile. The probes also show which of its neighbours are lost. */
+    /** Marks a silent node as down if another node has answered meanwhile. Otherwise it probes the other nodes. */
     private findWitness;
     private startProbe;
 }

@@ -1,51 +1,51 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Nodes = exports.Node = void 0;
-// Which nodes are near, and which have fallen silent.
+// Tracks which nodes are near and which have stopped answering.
 //
-// Nodes are probed with /readyz, and the shortest answer is a node's round trip. Behind a cut link, a connection hangs
+// Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
 // without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second,
-// while another node does answer. Without that witness the fault may be the client's own, and there would be nowhere to go.
+// while another node, the witness, does answer. Without a witness, the fault may be in the client's own network.
 //
 // There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
 // for the Go client.
 const timing_js_1 = require("../timing.js");
-/** Silence is counted in ticks, so that a blocked event loop does not mistake its own pause for the node's. */
+/** A node's silence is measured by counting ticks, so that a blocked event loop is not mistaken for a silent node. */
 const TICK_MS = 200;
-/** The longest time between two probes of a node in use, and of one that has failed. */
+/** The longest time between two probes of a node that is in use. The next constant applies to a failed node. */
 const CHECK_INTERVAL_MS = 2000;
 const MAX_RETRY_INTERVAL_MS = 5000;
-/** Once a node has answered, those that take longer than this are far or dead. */
+/** How long to wait for other nodes after the first answer. Slower nodes are far or down. */
 const GRACE_MS = 25;
-/** The first requests wait at most this long for any answer. */
+/** How long the first requests wait for any node to answer a probe. */
 const MAX_MEASURING_MS = 1000;
-/** A node that is cut off from its cluster needs this long before /readyz says so. */
+/** How long a failed node is avoided. /readyz needs this long to report that a node is cut off from its cluster. */
 const AVOID_MS = 5000;
-/** A busy machine makes a node look far, so such a node is measured more often. */
+/** The number of probes that measure a node. A node that seems far gets CERTAIN_SAMPLES, because the machine may only be busy. */
 const FIRST_SAMPLES = 3;
 const CERTAIN_SAMPLES = 10;
 const ASSUMED_ROUND_TRIP_MS = 250;
 const MARGIN_MS = 5;
-/** What is known about one address. */
+/** The state of the node at one address. */
 class Node {
     address;
-    /** Requests set these, and each tick resets them. */
+    /** Requests set `sent` and `heard` when they send or receive data. Each tick resets both flags. */
     sent = false;
     heard = false;
-    /** The open requests. Each function ends one, because the node is silent. */
+    /** One abort function for each open request. The functions are called when the node stops answering. */
     requests = new Set();
     state = "unknown";
-    /** The shortest since the node was last down. */
+    /** The shortest round trip since the node was last down. */
     roundTripMs = 0;
     samples = 0;
     avoidUntil = 0;
-    /** A lasting stream should move: this node is certainly far, or is not ready. */
+    /** Whether long-lived streams should move to another node, because this node is far or not ready. */
     shouldLeave = false;
     probe;
     answeredAt = -Infinity;
     waitingSince = 0;
     waitedMs = 0;
-    /** Requests have sent or received since the last probe began. */
+    /** Whether any request has sent or received data since the last probe began. */
     active = false;
     probedAt = -Infinity;
     failures = 0;
@@ -61,7 +61,7 @@ class Node {
     get inOrder() {
         return this.state === "serving" && !this.overdue && performance.now() >= this.avoidUntil;
     }
-    /** Takes note of the requests' activity, and reports whether a probe is due. Above `limitMs`, a node is far. */
+    /** Records recent traffic, and reports whether a probe is due. A round trip above `limitMs` counts as far. */
     onTick(now, limitMs) {
         const { sent, heard } = this;
         const inUse = this.requests.size > 0;
@@ -82,7 +82,7 @@ class Node {
         if (state !== "down") {
             this.samples = this.state === "down" ? 1 : this.samples + 1;
             this.roundTripMs = this.samples === 1 ? tookMs : Math.min(this.roundTripMs, tookMs);
-            this.answeredAt = this.waitingSince; // a late answer to an earlier probe is no witness
+            this.answeredAt = this.waitingSince; // use the start of the wait, because a late answer does not prove that the network still works
         }
         this.failures = state === "serving" ? 0 : this.failures + 1;
         [this.state, this.probedAt] = [state, now];
@@ -109,7 +109,7 @@ class Nodes {
             this.known.set(address, (node = new Node(address)));
         return node;
     }
-    /** Returns the first near address from the index `from` on. If no node is in order, it only avoids those that do not answer. */
+    /** Returns the address of the first near, healthy node, starting at index `from`. If there is none, it prefers any node that answers. */
     pick(from) {
         if (this.addresses.length === 1)
             return this.addresses[0];
@@ -122,7 +122,7 @@ class Nodes {
     avoid(address) {
         this.at(address).avoidUntil = performance.now() + AVOID_MS;
     }
-    /** Resolves once the first probes allow `pick` to choose. It is undefined if they already do. */
+    /** Returns a promise that resolves when `pick` has enough measurements, or undefined if no wait is needed. */
     measure() {
         if (this.measured || this.addresses.length === 1)
             return undefined;
@@ -135,7 +135,7 @@ class Nodes {
                 this.onProbed = () => undefined;
                 resolve();
             };
-            const limit = setTimeout(finish, MAX_MEASURING_MS); // it also keeps the process alive, which the probes do not
+            const limit = setTimeout(finish, MAX_MEASURING_MS); // this timer also keeps the process alive during the probes
             this.onProbed = () => {
                 const states = this.all.map((node) => node.state);
                 if (states[0] === "serving" || !states.includes("unknown"))
@@ -150,7 +150,7 @@ class Nodes {
     watch() {
         if (this.ticker !== undefined || this.addresses.length === 1)
             return;
-        this.measured ||= this.firstMeasurement === undefined; // the client began with one address
+        this.measured ||= this.firstMeasurement === undefined; // a client that began with one address skips the initial measurement
         this.startTicker();
     }
     startTicker() {
@@ -162,7 +162,7 @@ class Nodes {
         }, TICK_MS)));
         this.tick();
     }
-    /** Ends the probes too: one that is still connecting would keep the process alive. */
+    /** Stops the ticker. It also aborts the probes, because a probe that is still connecting would keep the process alive. */
     rest() {
         clearInterval(this.ticker);
         this.ticker = undefined;
@@ -172,7 +172,7 @@ class Nodes {
     get all() {
         return this.addresses.map((address) => this.at(address));
     }
-    /** The longest round trip that counts as near; Infinity if no node is in order. */
+    /** The longest round trip that counts as near, or Infinity if no node is healthy. */
     get nearLimitMs() {
         return 1.5 * Math.min(...this.all.filter((node) => node.inOrder).map((node) => node.roundTripMs)) + MARGIN_MS;
     }
@@ -189,10 +189,10 @@ class Nodes {
             if (node.overdue && (node.requests.size > 0 || node.state !== "down"))
                 this.findWitness(node, all);
     }
-    /** Gives a node up if another has answered meanwhile. The probes also show which of its neighbours are lost. */
+    /** Marks a silent node as down if another node has answered meanwhile. Otherwise it probes the other nodes. */
     findWitness(node, all) {
         const witnessed = all.some((other) => other.answeredAt > node.waitingSince && !other.overdue);
-        if (witnessed && node.hasWaited(900, 4)) { // TCP has had the time to send the probe three times
+        if (witnessed && node.hasWaited(900, 4)) { // long enough for TCP to send the probe three times
             node.state = "down";
             for (const hangUp of node.requests)
                 hangUp();

@@ -11,35 +11,35 @@ export interface TlsOptions {
     keyFile?: string | undefined;
 }
 export interface HttpRequest {
-    /** Such as `http://127.0.0.1:7401`. */
+    /** The node's address, such as `http://127.0.0.1:7401`. */
     address: string;
     method: string;
-    /** Escaped, with its query. */
+    /** The escaped path, including the query. */
     path: string;
     headers: Record<string, string>;
     body: Uint8Array | undefined;
 }
 export interface HttpResponse {
     status: number;
-    /** The name is in lower case. */
+    /** Returns a header's value. `name` must be in lower case. */
     header(name: string): string | undefined;
-    /** Leaving the loop early closes the connection. */
+    /** The chunks of the body. Ending the iteration early closes the connection. */
     body: AsyncIterable<Uint8Array>;
     /** Reads the body without backpressure, which is much cheaper than a loop over `body`. `take` must not throw. */
     forEach(take: (chunk: Uint8Array) => void): Promise<void>;
 }
-/** One request under way. */
+/** A request in progress. */
 export interface Exchange {
     /** Resolves when the headers have arrived. */
     response: Promise<HttpResponse>;
-    /** False only while the node certainly has not received the request. */
+    /** Reports whether the node may have received the request. */
     mayHaveArrived(error: unknown): boolean;
     /** Makes `response`, or the reading of its body, fail. */
     abort(): void;
 }
 /** Repeats requests even while the event loop is blocked. */
 export interface Pulses {
-    /** Resolves when `repeat` works without delay. It rejects if `repeat` will do nothing. */
+    /** Resolves when `repeat` is ready for use. Rejects if pulses cannot be sent. */
     start(): Promise<void>;
     /** Sends a request at each interval until the signal aborts, and resolves after the first one. */
     repeat(request: HttpRequest, intervalMs: number, signal: AbortSignal): Promise<void>;
@@ -47,7 +47,7 @@ export interface Pulses {
 export interface Transport {
     /** Absent where the runtime has no threads. */
     readonly pulses?: Pulses;
-    /** A request in the background does not keep the process alive, where the runtime can do that. */
+    /** Sends a request. If `background` is true and the runtime supports it, the request does not keep the process alive. */
     send(request: HttpRequest, background: boolean): Exchange;
     close(): void;
 }
@@ -58,7 +58,7 @@ export interface Codec {
 }
 export interface Platform {
     env: Readonly<Record<string, string | undefined>>;
-    /** Returns HOST-PID, where the runtime knows them. */
+    /** Returns the host name and process id as HOST-PID. Not every runtime has this method. */
     processName?(): string;
     gzip: Codec;
     zstd: Codec | undefined;
@@ -66,7 +66,7 @@ export interface Platform {
     isolate?<Input>(handler: (input: Input) => unknown): (input: Input) => unknown;
     transport(tls: TlsOptions): Transport;
     readFile(path: string): Uint8Array;
-    /** Runs a task after the current one, and after the promises that it resolves. */
+    /** Runs `task` after the current task and its promise callbacks have finished. */
     defer(task: () => void): void;
     /** Prints the message if the process exits before the returned function is called. */
     warnAtExit(message: () => string): () => void;

@@ -1,3 +1,3 @@
 "use strict";
-// What the client needs from its runtime. web-platform.ts has it for any runtime with fetch, and node-platform.ts for Node.js.
+// The client's interface to its runtime. web-platform.ts implements it with fetch, and node-platform.ts implements it for Node.js.
 Object.defineProperty(exports, "__esModule", { value: true });

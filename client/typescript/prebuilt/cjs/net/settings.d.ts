@@ -7,24 +7,24 @@ export interface AccessOptions {
     /** Default: `WAYSTATION_NAMESPACE`, or else the key's namespace, or else `default`. */
     namespace?: string | undefined;
     /**
-     * `true` or certificates turn TLS on, and `false` sends a key without it. Default: the `WAYSTATION_TLS…` variables, or
-     * else TLS for `https://` addresses, and for a key beyond loopback.
+     * `true` or certificates turn TLS on. `false` turns it off, even with a key. Default: the `WAYSTATION_TLS…` variables.
+     * Without those, TLS is used for `https://` addresses, and whenever a key is sent to another host.
      */
     tls?: boolean | TlsOptions | undefined;
 }
 export declare class Settings {
     private readonly platform;
-    /** The given nodes, each like `http://127.0.0.1:7401`. */
+    /** The configured addresses, in the form `http://127.0.0.1:7401`. */
     readonly addresses: readonly string[];
     readonly namespace: string;
     readonly certificates: TlsOptions;
-    /** Undefined lets each address decide. */
+    /** Whether to use TLS. If undefined, this is decided separately for each address. */
     private readonly tls;
     private readonly keyFile;
     private key;
     private keyReadAt;
     constructor(address: string | readonly string[] | undefined, options: AccessOptions, platform: Platform);
-    /** Completes an address with its scheme and port. A key leaves the machine without TLS only if the user has said so. */
+    /** Adds the scheme and port to an address. Sending a key to another host requires TLS, unless `tls` is false. */
     origin(address: string): string;
     /** Returns the headers of every request, in a new object. */
     headers(): Record<string, string>;

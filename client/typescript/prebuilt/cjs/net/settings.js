@@ -2,18 +2,18 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Settings = void 0;
 exports.isLoopback = isLoopback;
-// Where the nodes are, and how the client identifies itself. The variables are those of the command line.
+// The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
 class Settings {
     platform;
-    /** The given nodes, each like `http://127.0.0.1:7401`. */
+    /** The configured addresses, in the form `http://127.0.0.1:7401`. */
     addresses;
     namespace;
     certificates;
-    /** Undefined lets each address decide. */
+    /** Whether to use TLS. If undefined, this is decided separately for each address. */
     tls;
     keyFile;
     key;
@@ -41,7 +41,7 @@ class Settings {
         if (this.addresses.length === 0)
             throw (0, errors_js_1.invalid)("address", "is empty: name a node's HTTP port, such as 127.0.0.1:7401");
     }
-    /** Completes an address with its scheme and port. A key leaves the machine without TLS only if the user has said so. */
+    /** Adds the scheme and port to an address. Sending a key to another host requires TLS, unless `tls` is false. */
     origin(address) {
         const [, scheme, host] = /^(?:(https?):\/\/)?([^/?#@\s]+)\/?$/i.exec(address) ?? [];
         if (host === undefined || !URL.canParse(`http://${host}`)) {
@@ -80,7 +80,7 @@ class Settings {
             bytes = this.platform.readFile(path);
         }
         catch (error) {
-            // The message of a system error has the path, which may be a key that was passed in the wrong option.
+            // Show only the error code. The full message contains the path, which may be a key that was passed in the wrong option.
             throw (0, errors_js_1.invalid)("keyFile", `cannot be read (${error.code ?? (0, errors_js_1.messageOf)(error)}): name a file that this user may read`);
         }
         const text = new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes); // PowerShell writes UTF-16

@@ -20,7 +20,7 @@ exports.webPlatform = {
     readFile() {
         throw new Error("this runtime has no files");
     },
-    // Browsers delay timers by milliseconds, or by a second in a hidden tab.
+    // Use a microtask, because browsers delay timers by milliseconds, or by a second in a hidden tab.
     defer: (task) => queueMicrotask(task),
     warnAtExit: () => () => undefined,
 };
@@ -44,7 +44,7 @@ function send({ address, method, path, headers, body }) {
         abort: () => controller.abort(),
     };
 }
-/** Not every runtime can iterate over a stream. */
+/** Yields a stream's chunks. This is needed because ReadableStream is not iterable in every runtime. */
 async function* chunks(stream) {
     if (!stream)
         return;

@@ -3,15 +3,15 @@ import type { CallOptions } from "../net/connection.js";
 import type { Receipt } from "../wire/publish.js";
 import type { Encoded } from "./encoder.js";
 import type { Publisher } from "./publisher.js";
-/** A packet of a batch has failed. It has the code of its `cause`, and is the packet at the index `receipts.length`. */
+/** A packet of a batch has failed. The packet's index is `receipts.length`. The error code is copied from `cause`. */
 export declare class BatchError extends WaystationError {
     readonly receipts: Receipt[];
     name: string;
-    /** @param receipts Those of the packets before the failed one. */
+    /** @param receipts The receipts of the packets before the failed packet. */
     constructor(cause: WaystationError, receipts: Receipt[]);
 }
 /**
- * Publishes packets of one repository. A failure withdraws the later packets at once. Those in flight cannot be accepted,
- * because their positions follow a hole.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
+ * that were already sent, because it accepts positions only without gaps.
  */
 export declare function publishBatch(publisher: Publisher, packets: Encoded[], options: CallOptions): Promise<Receipt[]>;

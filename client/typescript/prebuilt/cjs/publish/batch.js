@@ -3,11 +3,11 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.BatchError = void 0;
 exports.publishBatch = publishBatch;
 const errors_js_1 = require("../errors.js");
-/** A packet of a batch has failed. It has the code of its `cause`, and is the packet at the index `receipts.length`. */
+/** A packet of a batch has failed. The packet's index is `receipts.length`. The error code is copied from `cause`. */
 class BatchError extends errors_js_1.WaystationError {
     receipts;
     name = "BatchError";
-    /** @param receipts Those of the packets before the failed one. */
+    /** @param receipts The receipts of the packets before the failed packet. */
     constructor(cause, receipts) {
         super(cause.code, `packet ${receipts.length} of the batch: ${(0, errors_js_1.messageOf)(cause)}`, { retryAfterMs: cause.retryAfterMs, cause });
         this.receipts = receipts;
@@ -15,8 +15,8 @@ class BatchError extends errors_js_1.WaystationError {
 }
 exports.BatchError = BatchError;
 /**
- * Publishes packets of one repository. A failure withdraws the later packets at once. Those in flight cannot be accepted,
- * because their positions follow a hole.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
+ * that were already sent, because it accepts positions only without gaps.
  */
 function publishBatch(publisher, packets, options) {
     return new Promise((resolve, reject) => {
@@ -30,7 +30,7 @@ function publishBatch(publisher, packets, options) {
             if (!failure)
                 resolve(receipts);
             else if (!(failure.error instanceof errors_js_1.WaystationError))
-                reject(failure.error); // the reason of the signal
+                reject(failure.error); // an abort signal's reason is passed on unchanged
             else
                 reject(new BatchError(failure.error, receipts.slice(0, failure.index)));
         };

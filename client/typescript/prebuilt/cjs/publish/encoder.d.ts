@@ -3,11 +3,11 @@ import type { Send, Tracing } from "../tracing/tracing.js";
 import { type Content, type PacketOptions } from "../wire/packet.js";
 export interface Encoded {
     repo: string;
-    /** A promise only if the runtime's codec is asynchronous. */
+    /** The encoded packet. It is a promise only if the runtime's codec is asynchronous. */
     bytes: Uint8Array | Promise<Uint8Array>;
     size: number;
     unordered: boolean;
-    /** The packet's span, which its outcome must end. */
+    /** The packet's tracing span. It must be ended when the packet is stored or fails. */
     send: Send | undefined;
 }
 /** Checks, compresses and encodes packets. The result shares no memory with the arguments, so callers may reuse theirs. */

@@ -6,7 +6,7 @@ const errors_js_1 = require("../errors.js");
 const bytes_js_1 = require("../wire/bytes.js");
 const packet_js_1 = require("../wire/packet.js");
 const writer_js_1 = require("../wire/writer.js");
-/** Small packets share a buffer of this size, because allocating one costs more than encoding a packet. */
+/** Small packets share a buffer of this size, because allocating a buffer is slower than encoding a packet. */
 const SLAB = 64 << 10;
 const MIN_COMPRESSED = 1024;
 const NOT_ASCII = /[^ -~]/;
@@ -22,11 +22,11 @@ class Encoder {
     encode(repo, content, options) {
         (0, packet_js_1.checkRepo)(repo, options.unordered);
         (0, packet_js_1.checkContent)(content);
-        // An unordered packet has no position, so only an id makes its resend safe.
+        // An unordered packet has no position, so the node needs an id to recognize a resend.
         if (options.unordered && !options.id && !options.idByContent)
             options = { ...options, id: (0, bytes_js_1.randomName)() };
         const send = this.tracing?.send(repo, content, options);
-        // The node stores all spellings of a name in one repository, but counts the positions of each one separately.
+        // Normalize the name, because the node stores all Unicode spellings in one repository but counts their positions separately.
         if (NOT_ASCII.test(repo))
             repo = repo.normalize("NFC");
         try {
@@ -40,11 +40,11 @@ class Encoder {
     }
     compressAndWrite(repo, content, options) {
         const { encoding } = this.compression;
-        // With idByContent, all senders must get the same id, whatever their compression.
+        // Content with idByContent is not compressed, so that its id does not depend on the sender's compression setting.
         if (!encoding || content.length < MIN_COMPRESSED || options.idByContent || (options.contentEncoding ?? "identity") !== "identity") {
             return this.write(repo, content, options);
         }
-        this.write(repo, "", options); // refuses an invalid option within the call, even if the codec is asynchronous
+        this.write(repo, "", options); // a trial write, so that an invalid option throws now and not after asynchronous compression
         const plain = typeof content === "string" ? (0, bytes_js_1.toBytes)(content) : new Uint8Array(content);
         if (plain.length > compression_js_1.MAX_DECODED)
             throw (0, errors_js_1.invalid)("content", `${plain.length} bytes, but workers decompress at most ${compression_js_1.MAX_DECODED}`);
@@ -65,7 +65,7 @@ class Encoder {
         }
         finally {
             if (writer === this.slab && writer.buffer !== buffer)
-                this.slab = new writer_js_1.Writer(0); // the guess was too low: do not keep growing
+                this.slab = new writer_js_1.Writer(0); // drop a shared buffer that has grown, to limit its size
         }
     }
 }

@@ -4,14 +4,14 @@ import type { Refusal } from "../wire/refusal.js";
 export declare const MAX_IN_FLIGHT = 1024;
 /** A packet that waits for its receipt. */
 export interface Entry extends Outgoing {
-    /** Empty while the content is being compressed. */
+    /** The encoded packet. It is empty while the content is being compressed. */
     bytes: Uint8Array;
     epoch: number;
     position: number;
     inFlight: boolean;
     /** An earlier try may have been accepted, or may still be on its way. */
     maybeAccepted: boolean;
-    /** The caller has its receipt or error. The entry stays while its position is needed for the packets behind it. */
+    /** Whether the caller has received a receipt or an error. An ended entry stays in the lane while later packets depend on its position. */
     ended: boolean;
 }
 /** Receives the outcome of each entry that has not ended. It must set `ended`. */
@@ -22,7 +22,7 @@ export declare class Lane<E extends Entry> {
     entries: E[];
     /** Counts the consecutive answers without a receipt. */
     failures: number;
-    /** The cause of the last answer's first failure. */
+    /** The first refusal in the most recent answer. */
     refusal: Refusal | undefined;
     /** The longest delay that the last answer asked for. */
     askedMs: number;
@@ -33,21 +33,21 @@ export declare class Lane<E extends Entry> {
     private limit;
     private sent;
     private untidy;
-    /** With the epoch 0, the lane needs an epoch first. The lane of an unordered packet is not `positioned`. */
+    /** Epoch 0 means that the lane must get an epoch before it sends. `positioned` is false for the lane of an unordered packet. */
     constructor(epoch: number, positioned: boolean);
-    /** Reports that an entry has ended without an answer. */
+    /** Notifies the lane that one of its entries was withdrawn. */
     withdrawn(): void;
-    /** What the lane needs next, while it has no request in flight. */
+    /** Returns the lane's next action. Call it only while the lane has no request in flight. */
     step(): "nothing" | "epoch" | "send";
     /** Renumbers the remaining packets from 1. */
     startEpoch(epoch: number): void;
-    /** Appends the next packets to a frame, as far as they fit, and returns their size. The first one of a frame always fits. */
+    /** Appends as many packets to a frame as fit, and returns their size. An empty frame accepts a packet of any size. */
     take(frame: E[], maxPackets: number, maxBytes: number): number;
-    /** Processes the results of the packets that `take` has put into the frame at start, and returns where they end. */
+    /** Processes the results of this lane's packets, which begin at index `start` of the frame. Returns the index after the last of them. */
     answer(frame: readonly E[], results: readonly (Receipt | Refusal)[], start: number, finish: Finish<E>): number;
     private refused;
-    /** Sends fewer packets at once while they are refused for load. */
+    /** Adjusts the number of packets in a request. The number falls while the node refuses packets because of load. */
     private adaptLimit;
-    /** Removes the entries that have ended, except those whose outcome a later packet with an unknown outcome depends on. */
+    /** Removes ended entries. An entry that may have been accepted stays until the outcomes of all later packets are known. */
     private tidy;
 }

@@ -23,7 +23,7 @@ class Lane {
     entries = [];
     /** Counts the consecutive answers without a receipt. */
     failures = 0;
-    /** The cause of the last answer's first failure. */
+    /** The first refusal in the most recent answer. */
     refusal;
     /** The longest delay that the last answer asked for. */
     askedMs = 0;
@@ -34,17 +34,17 @@ class Lane {
     limit = exports.MAX_IN_FLIGHT;
     sent = 0;
     untidy = false;
-    /** With the epoch 0, the lane needs an epoch first. The lane of an unordered packet is not `positioned`. */
+    /** Epoch 0 means that the lane must get an epoch before it sends. `positioned` is false for the lane of an unordered packet. */
     constructor(epoch, positioned) {
         this.epoch = epoch;
         this.positioned = positioned;
         this.hole = positioned && epoch === 0;
     }
-    /** Reports that an entry has ended without an answer. */
+    /** Notifies the lane that one of its entries was withdrawn. */
     withdrawn() {
         this.untidy = true;
     }
-    /** What the lane needs next, while it has no request in flight. */
+    /** Returns the lane's next action. Call it only while the lane has no request in flight. */
     step() {
         if (this.untidy)
             this.tidy();
@@ -63,7 +63,7 @@ class Lane {
         for (const entry of this.entries)
             entry.position = 0;
     }
-    /** Appends the next packets to a frame, as far as they fit, and returns their size. The first one of a frame always fits. */
+    /** Appends as many packets to a frame as fit, and returns their size. An empty frame accepts a packet of any size. */
     take(frame, maxPackets, maxBytes) {
         const start = frame.length;
         let bytes = 0;
@@ -86,7 +86,7 @@ class Lane {
         this.sent = frame.length - start;
         return bytes;
     }
-    /** Processes the results of the packets that `take` has put into the frame at start, and returns where they end. */
+    /** Processes the results of this lane's packets, which begin at index `start` of the frame. Returns the index after the last of them. */
     answer(frame, results, start, finish) {
         const end = start + this.sent;
         const wasSent = (position) => frame.some((entry, i) => entry.position === position && i >= start && i < end);
@@ -102,7 +102,7 @@ class Lane {
                 continue;
             }
             accepted++;
-            entry.position = 0; // it leaves no hole
+            entry.position = 0; // cleared so that removing this accepted entry does not count as a gap in the positions
             entry.maybeAccepted = false;
             if (!entry.ended)
                 finish(entry, result);
@@ -127,8 +127,8 @@ class Lane {
                 return;
             case "GAP":
             case "UNKNOWN_PRODUCER": {
-                // If the expected position was in this frame, a resend fills the gap, and so may an earlier try that is still on its
-                // way. Otherwise nothing can: it is a hole, or the node has lost its record, as in a restore.
+                // If the expected position was in this frame, a resend or an earlier try that is still in flight can fill the gap.
+                // Otherwise the gap is permanent: a packet was dropped, or the node has lost its state, as after a restore.
                 const expected = refusal.code === "GAP" ? refusal.expectedSequence : 1;
                 if (wasSent(expected) || expected > entry.position)
                     return;
@@ -140,7 +140,7 @@ class Lane {
                 this.hole = this.fenced = true;
                 if (!entry.maybeAccepted)
                     return;
-                // The node no longer answers for the old epoch, and a resend under a new one could store the packet twice.
+                // The outcome stays unknown. The node refuses the old epoch, and a resend under a new epoch could store the packet twice.
                 if (!entry.ended)
                     finish(entry, undefined, (0, errors_js_1.errorOf)("UNKNOWN", `the packet may have been accepted before its producer was fenced: ${refusal.detail}`));
                 break;
@@ -150,14 +150,14 @@ class Lane {
         }
         entry.maybeAccepted = false;
     }
-    /** Sends fewer packets at once while they are refused for load. */
+    /** Adjusts the number of packets in a request. The number falls while the node refuses packets because of load. */
     adaptLimit(accepted) {
         if (this.refusal?.code === "RESOURCE_EXHAUSTED")
             this.limit = Math.max(MIN_IN_FLIGHT, accepted, this.sent >> 1);
         else if (accepted === this.limit)
             this.limit = Math.min(exports.MAX_IN_FLIGHT, this.limit + (this.limit >> 1));
     }
-    /** Removes the entries that have ended, except those whose outcome a later packet with an unknown outcome depends on. */
+    /** Removes ended entries. An entry that may have been accepted stays until the outcomes of all later packets are known. */
     tidy() {
         this.untidy = false;
         const lastUnknown = this.entries.findLastIndex((entry) => entry.maybeAccepted && !entry.ended);
@@ -168,7 +168,7 @@ class Lane {
                 this.hole = true;
             return false;
         });
-        // An ended entry that was kept must be looked at again.
+        // If an ended entry remains, `tidy` must run again later.
         this.untidy = this.entries.some((entry) => entry.ended);
     }
 }

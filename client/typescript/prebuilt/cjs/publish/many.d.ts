@@ -5,10 +5,10 @@ import type { Encoded } from "./encoder.js";
 import type { Publisher } from "./publisher.js";
 import type { Window } from "./window.js";
 export interface PublishManyOptions extends CallOptions {
-    /** Gets each receipt, with the index of its packet. Only the receipts of one repository arrive in order. */
+    /** Called with each receipt and the index of its packet. Receipts arrive in order within a repository, but not across repositories. */
     onReceipt?: ((receipt: Receipt, index: number) => void) | undefined;
 }
-/** Packets of `publishMany` have failed. It has the code of the first one's error, which is also its `cause`. */
+/** Packets of `publishMany` have failed. `cause` and `code` come from the first failed packet. */
 export declare class UnsentError extends WaystationError {
     readonly failures: {
         index: number;
@@ -17,7 +17,7 @@ export declare class UnsentError extends WaystationError {
     readonly taken: number;
     name: string;
     /**
-     * @param failures In the order of their indexes.
+     * @param failures The failed packets, sorted by index.
      * @param taken How many packets were read from the source. Those that are not among the failures are stored.
      */
     constructor(failures: {
@@ -25,5 +25,5 @@ export declare class UnsentError extends WaystationError {
         error: Error;
     }[], taken: number);
 }
-/** Publishes what a source yields, as the window has room. All packets share two callbacks, which is cheaper than their promises. */
+/** Publishes a source's packets, and pauses while the window is full. It uses two shared callbacks, which is cheaper than a promise per packet. */
 export declare function publishMany<T>(publisher: Publisher, window: Window, source: Iterable<T> | AsyncIterable<T>, encode: (item: T) => Encoded, options: PublishManyOptions): Promise<number>;

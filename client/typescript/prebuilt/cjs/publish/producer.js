@@ -6,17 +6,17 @@ const bytes_js_1 = require("../wire/bytes.js");
 const reader_js_1 = require("../wire/reader.js");
 const writer_js_1 = require("../wire/writer.js");
 /**
- * The name in this client's positions. No other process has a random name, so each lane raises its own epoch. The epochs
- * of a stable name come from the cluster, and each one fences the earlier ones.
+ * The client's producer name and epoch. A random name is unique, so each lane can raise its own epoch. For a stable name,
+ * the cluster issues the epochs, and each new epoch fences the earlier epochs.
  */
 class Producer {
     connection;
     stableName;
-    /** The encoded first field of a position. */
+    /** The producer's name, encoded as the first field of a Position message. */
     field;
-    /** The epoch of a new lane. It is 0 until a stable name is opened. */
+    /** The epoch with which new lanes start. For a stable name, it is 0 until `open` succeeds. */
     epoch;
-    /** An epoch was requested, and has not arrived. The cluster may have issued it, although the request has failed. */
+    /** Whether a requested epoch has not arrived yet. It stays true after a failed request, because the cluster may have issued the epoch. */
     awaitsEpoch = false;
     opening;
     constructor(connection, stableName) {
@@ -25,7 +25,7 @@ class Producer {
         this.field = new writer_js_1.Writer().string(1, stableName ?? (0, bytes_js_1.randomName)()).finish();
         this.epoch = stableName === undefined ? 1 : 0;
     }
-    /** Tries once to get the next epoch of the stable name, unless that is under way. */
+    /** Requests the next epoch of the stable name, without retries. Concurrent calls share one request. */
     open(signal) {
         const request = { method: "POST", path: "/v1/producers", body: { producer: this.stableName } };
         this.awaitsEpoch = true;

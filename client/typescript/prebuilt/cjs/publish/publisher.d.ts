@@ -10,7 +10,7 @@ export interface Pending extends Entry {
     readonly serial: number;
     readonly size: number;
     readonly deadline: number;
-    /** The packet's place among those of its call, which share the callbacks. */
+    /** The packet's index within its publish call. All packets of a call share the same callbacks. */
     readonly index: number;
     readonly resolve: (receipt: Receipt, index: number) => void;
     readonly reject: (error: Error, entry: Pending) => void;
@@ -19,7 +19,7 @@ export interface Pending extends Entry {
 }
 declare class RepoLane extends Lane<Pending> implements Routed {
     readonly repo: string;
-    /** The lane is queued for a node, in flight, or waiting. Whatever ends that calls `advance`. */
+    /** Whether the lane is queued for a node, in flight, or waiting. The code that ends this state must call `advance`. */
     busy: boolean;
     partition: number;
     layout: string;
@@ -30,7 +30,7 @@ export declare class Publisher {
     private readonly window;
     private readonly producer;
     private readonly sender;
-    /** An idle lane is kept for its next position. */
+    /** The lane of each repository. Idle lanes are kept, because they store the repository's next position. */
     private readonly lanes;
     private evictAt;
     private readonly active;
@@ -51,7 +51,7 @@ export declare class Publisher {
     close(): void;
     private awaitBytes;
     private laneOf;
-    /** Their repositories start again under a higher epoch. Only the cluster can issue one for a stable name, whose lanes stay. */
+    /** Removes idle lanes. Their repositories later restart under a higher epoch. A stable name keeps its lanes, as it cannot raise its own epoch. */
     private evictIdleLanes;
     private advance;
     private nextEpoch;
@@ -60,7 +60,7 @@ export declare class Publisher {
     private backOff;
     private schedulePump;
     private pump;
-    /** Takes one frame from the first lanes of a queue. */
+    /** Builds one frame from the first lanes of a queue. */
     private gather;
     private distribute;
     private readonly finish;

@@ -2,7 +2,7 @@ import type { Connection } from "../net/connection.js";
 import { type Routes } from "../wire/publish.js";
 /** A repository, and the cache of its hash. */
 export interface Routed {
-    /** "" for a packet that may go to any node. */
+    /** The repository's name, or "" for a packet that may go to any node. */
     readonly repo: string;
     partition: number;
     layout: string;
@@ -27,16 +27,16 @@ export declare class Router {
     /** Whether the next request should ask for the routes. */
     get stale(): boolean;
     addressFor(lane: Routed): string;
-    /** Takes the routes that the node at an address has sent. */
+    /** Records the routes that the node at `address` has sent. */
     learn(address: string, routes: Routes): void;
-    /** Reports that no node answers at an address. It gets no packets until it answers a probe, unless no other node is known. */
+    /** Marks an address as unreachable. The address is not used until it answers a probe, unless no other node is known. */
     failed(address: string): void;
-    /** Reports that a node had no leader for a packet. It may be cut off from the others, and not know their new leader. */
+    /** Records that a node could not reach a packet's leader. The node may be cut off from the cluster, so its routes may be outdated. */
     doubt(address: string): void;
-    /** For each partition the higher term wins, because a node that was paused reports former leaders. */
+    /** Keeps the leader with the higher term for each partition, because a node may report outdated leaders. */
     private mergeLeaders;
     private identify;
-    /** Sends an empty frame, whose answer has the routes, to the selected addresses. */
+    /** Requests the routes from the selected addresses, by sending an empty frame to each. */
     private probe;
     private target;
 }

@@ -42,9 +42,9 @@ class Router {
         const { address, nodes } = this.connection;
         return this.targets.get(address)?.nodeId || nodes.at(address).inOrder ? address : (this.addressOfNode.values().next().value ?? address);
     }
-    /** Takes the routes that the node at an address has sent. */
+    /** Records the routes that the node at `address` has sent. */
     learn(address, routes) {
-        // A given address defines which cluster is meant. An advertised one may belong to another cluster, seen from here.
+        // Only configured addresses may change the cluster id. From this network, an advertised address may lead to another cluster.
         const given = this.connection.settings.addresses.includes(address);
         if (routes.clusterId !== this.clusterId && !given) {
             this.failed(address);
@@ -58,7 +58,7 @@ class Router {
         if (routes.nodes.length > this.addressOfNode.size)
             this.probe((target) => target.nodeId === "");
     }
-    /** Reports that no node answers at an address. It gets no packets until it answers a probe, unless no other node is known. */
+    /** Marks an address as unreachable. The address is not used until it answers a probe, unless no other node is known. */
     failed(address) {
         const target = this.target(address);
         this.identify(address, "");
@@ -66,13 +66,13 @@ class Router {
         this.doubt(address);
         this.version++;
     }
-    /** Reports that a node had no leader for a packet. It may be cut off from the others, and not know their new leader. */
+    /** Records that a node could not reach a packet's leader. The node may be cut off from the cluster, so its routes may be outdated. */
     doubt(address) {
         this.refreshAt = 0;
         this.connection.failed(address);
         this.probe((target) => target !== this.targets.get(address));
     }
-    /** For each partition the higher term wins, because a node that was paused reports former leaders. */
+    /** Keeps the leader with the higher term for each partition, because a node may report outdated leaders. */
     mergeLeaders(routes) {
         const layout = `${routes.clusterId} ${routes.hashSeed} ${routes.partitions.length}`;
         if (layout !== this.layout) {
@@ -100,7 +100,7 @@ class Router {
                 this.addressOfNode.set(id, known);
         this.version++;
     }
-    /** Sends an empty frame, whose answer has the routes, to the selected addresses. */
+    /** Requests the routes from the selected addresses, by sending an empty frame to each. */
     probe(select) {
         for (const address of new Set([...this.connection.addresses, ...this.advertised])) {
             const target = this.target(address);

@@ -6,28 +6,28 @@ const publish_js_1 = require("../wire/publish.js");
 const writer_js_1 = require("../wire/writer.js");
 const lane_js_1 = require("./lane.js");
 const router_js_1 = require("./router.js");
-/** A healthy node refuses at once what it cannot accept. So if there is another node, a silent one is left this soon. */
+/** How long to wait for a silent node if there are other nodes. It can be short, because even an overloaded node answers at once. */
 const FAILOVER_MS = 2000;
 const ANSWER_MS = 30_000;
 const MAX_SPARE_WRITERS = 4;
 const MAX_SPARE_BYTES = 3 << 20;
-/** Sends frames, and turns whatever happens into one result for each packet. */
+/** Sends frames, and converts each answer or failure into one result for each packet. */
 class Sender {
     connection;
     producer;
     router;
     /** The most packets in a frame. It shrinks if a node's settings or a proxy refuse a frame as too large. */
     maxPackets = lane_js_1.MAX_IN_FLIGHT;
-    /** Doubles the patience for each unanswered request since the last answer, because the network may just be slow. */
+    /** The number of timeouts since the last answer. Each one doubles the next timeout, because the network may just be slow. */
     unanswered = 0;
-    /** A new buffer for each frame would cost page faults and garbage collections. */
+    /** Writers are reused, because a new buffer for each frame would cause page faults and garbage collections. */
     spareWriters = [];
     constructor(connection, producer) {
         this.connection = connection;
         this.producer = producer;
         this.router = new router_js_1.Router(connection);
     }
-    /** Never rejects. */
+    /** Sends a frame. Failures are returned as refusals, so the promise never rejects. */
     async send(address, frame, signal) {
         const writer = this.spareWriters.pop() ?? new writer_js_1.Writer(0);
         const body = (0, publish_js_1.writeFrame)(writer, frame, this.producer);
@@ -52,12 +52,12 @@ class Sender {
                 this.unanswered++;
             const error = failure instanceof errors_js_1.WaystationError ? failure : (0, errors_js_1.errorOf)("UNKNOWN", (0, errors_js_1.messageOf)(failure));
             const refusal = this.refusalOfFrame(address, error, frame.length);
-            // A refusal of the request, such as for a revoked key, says nothing about an earlier try. That outcome stays unknown.
+            // If the whole request is refused, such as for a revoked key, an earlier try may still have stored a packet. Its outcome stays unknown.
             const unknown = (0, errors_js_1.errorOf)("UNKNOWN", error.message);
             return frame.map((entry) => (entry.maybeAccepted && refusal === error && !error.retriable ? unknown : refusal));
         }
     }
-    /** Only an answer proves that the transport no longer reads the buffer. */
+    /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */
     recycle(writer) {
         writer.length = 0;
         if (this.spareWriters.length < MAX_SPARE_WRITERS && writer.buffer.length <= MAX_SPARE_BYTES)
@@ -73,7 +73,7 @@ class Sender {
             return again;
         }
         this.router.failed(address);
-        // Only a given address can refuse for good. A discovered one may have a certificate for another name.
+        // Errors from a discovered address are always retried, because that node may just have a certificate for another name.
         return error.retriable || this.connection.settings.addresses.includes(address) ? error : again;
     }
 }

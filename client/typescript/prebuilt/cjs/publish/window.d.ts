@@ -9,12 +9,12 @@ export declare class Window {
     private readonly flushes;
     constructor(maxPackets: number, maxBytes: number);
     get full(): boolean;
-    /** Throws unless that much more may be queued. */
+    /** Throws if the additional packets and bytes would exceed the hard limits. */
     check(packets: number, bytes: number): void;
-    /** Returns the packet's serial number. */
+    /** Adds a packet to the window, and returns its serial number. */
     add(bytes: number): number;
     remove(serial: number, bytes: number): void;
     room(signal?: AbortSignal): Promise<void>;
-    /** Resolves when the packets that wait now have ended. */
+    /** Resolves when each packet that is now in the window is stored or has failed. */
     flush(signal?: AbortSignal): Promise<void>;
 }

@@ -4,8 +4,8 @@ exports.Window = void 0;
 const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
 /**
- * A publish cannot block, so it is queued even while the window is full. These limits stop a caller that never waits for
- * room before it exhausts the memory.
+ * Hard limits on the queue. `publish` cannot block, so it queues packets even while the window is full. Without these
+ * limits, a caller that never awaits `room` could exhaust the memory.
  */
 const MAX_PACKETS = 1 << 20;
 const MAX_BYTES = 1 << 30;
@@ -25,13 +25,13 @@ class Window {
     get full() {
         return this.packets >= this.maxPackets || this.bytes >= this.maxBytes;
     }
-    /** Throws unless that much more may be queued. */
+    /** Throws if the additional packets and bytes would exceed the hard limits. */
     check(packets, bytes) {
         if (this.packets + packets <= Math.max(MAX_PACKETS, this.maxPackets) && this.bytes + bytes <= Math.max(MAX_BYTES, this.maxBytes + bytes))
             return;
         throw (0, errors_js_1.errorOf)("RESOURCE_EXHAUSTED", `${this.packets} packets with ${this.bytes} bytes wait for their receipts: await room() before each publish`);
     }
-    /** Returns the packet's serial number. */
+    /** Adds a packet to the window, and returns its serial number. */
     add(bytes) {
         this.packets++;
         this.bytes += bytes;
@@ -50,18 +50,18 @@ class Window {
                 flush.done();
     }
     async room(signal) {
-        // Another waiter may take the room first.
+        // Check again after each wait, because another caller may have filled the window.
         while (this.full)
             await wait(this.roomWaiters, (done) => done, signal);
     }
-    /** Resolves when the packets that wait now have ended. */
+    /** Resolves when each packet that is now in the window is stored or has failed. */
     async flush(signal) {
         if (this.packets > 0)
             await wait(this.flushes, (done) => ({ lastSerial: this.serial, left: this.packets, done }), signal);
     }
 }
 exports.Window = Window;
-/** Keeps a waiter in a set until it calls done, or the signal aborts. */
+/** Adds a waiter to the set, and removes it when its `done` callback is called or the signal aborts. */
 function wait(waiters, make, signal) {
     return new Promise((resolve, reject) => {
         const waiter = make(() => {

@@ -10,7 +10,7 @@ const bytes_js_1 = require("../wire/bytes.js");
 const packet_js_1 = require("../wire/packet.js");
 const reader_js_1 = require("../wire/reader.js");
 const result_js_1 = require("./result.js");
-/** A longer wait takes several requests, so that a node that has died silently is noticed. */
+/** The longest wait of one request. Longer waits are split, so that the client notices a node that has died silently. */
 const MAX_WAIT_MS = 20_000;
 /** The path of a packet's result, or of its output. A number is a sequence, and a string is an id. */
 function resultPath(repo, packet, group, suffix = "") {
@@ -22,10 +22,10 @@ function resultPath(repo, packet, group, suffix = "") {
     const by = typeof packet === "number" ? "sequence" : "id";
     return (0, connection_js_1.route) `/v1/repos/${repo}/results/${packet}` + suffix + (0, connection_js_1.route) `?group=${group}&by=${by}`;
 }
-/** Sends a request that the node may hold until the deadline, or a part of that time. */
+/** Sends one long-polling request, which waits until the deadline but at most MAX_WAIT_MS. */
 function wait(connection, path, body, deadline, options) {
     return connection.retry({ ...options, repeatable: true }, (address, leftMs) => {
-        // For a call, 0 would select the node's default.
+        // A request with a body waits at least 1 ms, because 0 would select the node's default wait.
         const waitMs = Math.ceil(Math.max(Math.min(deadline - performance.now(), MAX_WAIT_MS), body ? 1 : 0));
         const silenceMs = waitMs + Math.min(connection_js_1.SILENCE_MS, Math.max(leftMs - waitMs, 1000));
         // Without `empty`, a packet that is done without a result would be reported as not found.
@@ -58,7 +58,7 @@ async function whilePending(connection, answer, deadline, options) {
         }
         catch (error) {
             if (error instanceof errors_js_1.WaystationError && error.retriable)
-                break; // the time is up, and the packet is known to be stored
+                break; // on a timeout, return the last answer, which says "pending"
             throw error;
         }
     }

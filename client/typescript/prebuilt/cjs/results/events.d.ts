@@ -6,6 +6,6 @@ export interface ServerEvent {
 }
 /**
  * Parses server-sent events whose lines end with LF or CRLF. Every empty line yields an event, even one without a name, so
- * the caller sees heartbeats and ids. An event that the stream's end cuts off is dropped, with its id.
+ * the caller sees heartbeats and ids. An incomplete event at the end of the stream is dropped, and its id is ignored.
  */
 export declare function serverEvents(body: AsyncIterable<Uint8Array>, id: string): AsyncGenerator<ServerEvent>;

@@ -1,6 +1,6 @@
 import { type CallOptions, type Connection } from "../net/connection.js";
 import { type Result } from "./result.js";
-/** One step of a packet's live output. An attempt that was not charged is followed by one with the same number. */
+/** One event of a packet's live output. An attempt's number is reused if that attempt did not count against the limit. */
 export type OutputEvent = 
 /** An attempt's output begins. Discard the output before it. */
 {

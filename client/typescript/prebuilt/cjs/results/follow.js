@@ -9,7 +9,7 @@ const bytes_js_1 = require("../wire/bytes.js");
 const reader_js_1 = require("../wire/reader.js");
 const events_js_1 = require("./events.js");
 const result_js_1 = require("./result.js");
-/** A quiet stream has a heartbeat every 15 s. */
+/** The timeout for a silent stream. The node sends a heartbeat every 15 s. */
 const SILENCE_MS = 25_000;
 /** Reads the events at a path. After a failure it continues at any node, from the last event, so each byte arrives once. */
 async function* follow(connection, path, options) {
@@ -40,7 +40,7 @@ async function* follow(connection, path, options) {
                     yield { type: name, attempt, data: bytes, text: output.text ?? (0, reader_js_1.decodeText)(bytes) };
                 }
                 else if (name === "truncated" && !truncated) {
-                    truncated = true; // the node repeats this event after a reconnect
+                    truncated = true; // report this event only once, although the node repeats it after a reconnect
                     yield { type: name, attempt };
                 }
                 else if (name === "outcome") {

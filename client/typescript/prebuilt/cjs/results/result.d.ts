@@ -3,7 +3,7 @@ export type ResultState = "pending" | "done" | "dead" | "cancelled" | "supersede
 /** The state of a packet in a consumer group, and the worker's result if there is one. */
 export interface Result {
     readonly repo: string;
-    /** After a redrive, this is the newest number. */
+    /** The packet's sequence. After a redrive, this is the newest sequence. */
     readonly sequence: number;
     readonly group: string;
     readonly state: ResultState;
@@ -12,13 +12,13 @@ export interface Result {
     /** The content as UTF-8, or "". */
     readonly text: string;
     readonly expiresAt: Date | undefined;
-    /** With `attempts` and `lastError`, this explains a dead letter. It also says how one group has lost a cancelled packet. */
+    /** Why the packet is a dead letter (see also `attempts` and `lastError`), or why it was removed from this group alone. */
     readonly reason: string;
     readonly attempts: number;
     readonly lastError: string;
     /** The sequence of the packet that has replaced a superseded one. */
     readonly supersededBy: number;
-    /** Only `call` sets the id and `contentDiffers`, which are as in a receipt. */
+    /** The packet's id. Only `call` sets `id` and `contentDiffers`, which mean the same as in a Receipt. */
     readonly id: string;
     readonly contentDiffers: boolean;
 }

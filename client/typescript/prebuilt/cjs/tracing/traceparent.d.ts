@@ -1,7 +1,7 @@
 import type { Context, OpenTelemetry, SpanContext } from "./api.js";
 /** Returns the span that a traceparent names, or undefined if it is invalid. */
 export declare function parseTraceparent(text: string): SpanContext | undefined;
-/** Returns undefined for no span, and for the invalid one that the API makes without an SDK. */
+/** Formats a span as a traceparent. Returns undefined if the span is missing or invalid, as it is when no SDK is installed. */
 export declare function formatTraceparent(span: SpanContext | undefined): string | undefined;
 /** Returns a context with only the given span, or an empty one. */
 export declare function contextOf(api: OpenTelemetry, span: SpanContext | undefined): Context;

@@ -12,7 +12,7 @@ function parseTraceparent(text) {
         return undefined;
     return { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
 }
-/** Returns undefined for no span, and for the invalid one that the API makes without an SDK. */
+/** Formats a span as a traceparent. Returns undefined if the span is missing or invalid, as it is when no SDK is installed. */
 function formatTraceparent(span) {
     const text = span && `00-${span.traceId}-${span.spanId}-${(span.traceFlags & 0xff).toString(16).padStart(2, "0")}`;
     return text !== undefined && TRACEPARENT.test(text) ? text : undefined;

@@ -6,7 +6,7 @@ import type { OpenTelemetry, Span, Tracer, TracerProvider } from "./api.js";
 export interface TracingOptions {
     /** Turns on spans. Pass the module "@opentelemetry/api". */
     tracing?: OpenTelemetry | undefined;
-    /** With `tracing`, replaces the global provider. */
+    /** The provider to use instead of the global provider. It needs the option `tracing`. */
     tracerProvider?: TracerProvider | undefined;
 }
 /** Returns undefined if tracing is off. */
@@ -26,7 +26,7 @@ export declare class Tracing {
 export declare class Send {
     private readonly span;
     readonly options: PacketOptions;
-    /** @param options Those to send the packet with. */
+    /** @param options The options with which the packet must be sent. */
     constructor(span: Span, options: PacketOptions);
     stored({ id, sequence, duplicate }: {
         id: string;
@@ -34,6 +34,6 @@ export declare class Send {
         duplicate?: boolean;
     }): void;
     failed(error: unknown): void;
-    /** Ends the span with a call. Its answer is also its receipt, and a dead letter has been sent successfully. */
+    /** Awaits a call's result and ends the span. A NoResultError counts as success, because the packet was stored. */
     call(answer: Promise<Result>): Promise<Result>;
 }

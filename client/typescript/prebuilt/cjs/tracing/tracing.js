@@ -39,14 +39,14 @@ class Tracing {
             const span = this.tracer.startSpan("send", { kind: api_js_1.PRODUCER, attributes }, active);
             return new Send(span, { ...options, traceparent: (0, traceparent_js_1.formatTraceparent)(span.spanContext()) });
         }
-        // The user's traceparent stays, so this span is not the packet's origin.
+        // The packet keeps the user's traceparent, and the new span links to it.
         const origin = (0, traceparent_js_1.parseTraceparent)(options.traceparent);
         const parent = this.activeSpan() === undefined ? (0, traceparent_js_1.contextOf)(this.api, origin) : active;
         return new Send(this.tracer.startSpan("send", { kind: api_js_1.CLIENT, attributes, links: linkTo(origin) }, parent), options);
     }
     /** Returns a handler that runs each call of `handler` inside its span. */
     wrap(handler, config) {
-        // It is read only now, because the context of a later call is that of some socket or timer.
+        // Read the active span now, because handler calls later run in the context of an unrelated socket or timer.
         const ambient = this.activeSpan();
         return (input) => {
             const packets = Array.isArray(input) ? input : [input];
@@ -83,7 +83,7 @@ exports.Tracing = Tracing;
 class Send {
     span;
     options;
-    /** @param options Those to send the packet with. */
+    /** @param options The options with which the packet must be sent. */
     constructor(span, options) {
         this.span = span;
         this.options = options;
@@ -95,7 +95,7 @@ class Send {
     failed(error) {
         endFailed(this.span, error instanceof errors_js_1.WaystationError ? error.code.toLowerCase() : error instanceof Error ? error.name : "_OTHER", error);
     }
-    /** Ends the span with a call. Its answer is also its receipt, and a dead letter has been sent successfully. */
+    /** Awaits a call's result and ends the span. A NoResultError counts as success, because the packet was stored. */
     async call(answer) {
         try {
             this.stored(await answer);
@@ -110,7 +110,7 @@ class Send {
     }
 }
 exports.Send = Send;
-/** Runs a handler, and ends its span when it returns or is abandoned. A handler that is not async stays so. */
+/** Runs a handler, and ends its span when the handler returns or is abandoned. A synchronous result is not wrapped in a promise. */
 function endWithCall(span, packets, batch, run) {
     const signals = new Set(packets.map(({ signal }) => signal));
     let ended = false;
@@ -128,7 +128,7 @@ function endWithCall(span, packets, batch, run) {
     const onAbort = (event) => {
         const error = event.target.reason;
         if (!(error instanceof outcomes_js_1.LeaseLost))
-            end({ error }); // the worker waits no longer, and the handler may never return
+            end({ error }); // end the span now, because an abandoned handler may never return
     };
     const returned = (value) => {
         const error = (batch && Array.isArray(value) ? value : [value]).find((each) => each instanceof Error);
@@ -151,7 +151,7 @@ function endWithCall(span, packets, batch, run) {
 }
 function endFailed(span, type, error) {
     span.setAttributes({ "error.type": type });
-    span.setStatus({ code: api_js_1.ERROR, message: (0, outcomes_js_1.describe)(error).split("\n", 1)[0] }); // a stack may follow
+    span.setStatus({ code: api_js_1.ERROR, message: (0, outcomes_js_1.describe)(error).split("\n", 1)[0] }); // keep only the first line, to omit any stack trace
     span.end();
 }
 function common(operation, repo) {

@@ -16,7 +16,7 @@ export interface PacketOptions {
     priority?: Priority | undefined;
     /** Declares that the content is already compressed. */
     contentEncoding?: ContentEncoding | undefined;
-    /** After this time from its acceptance, the packet becomes a dead letter. */
+    /** The packet becomes a dead letter if it still waits this long after the cluster accepted it. */
     timeToLiveMs?: number | undefined;
     /** Delays delivery by this time from acceptance. */
     deliverAfterMs?: number | undefined;
@@ -24,7 +24,7 @@ export interface PacketOptions {
     createdAt?: Date | undefined;
     /** A W3C Trace Context header value. */
     traceparent?: string | undefined;
-    /** What the packet is expected to use of a group's budget. */
+    /** The packet's estimated cost, which counts against a group's budget. */
     cost?: number | undefined;
     /** Makes the packet a repository of its own, so that it waits for no other packet. */
     unordered?: boolean | undefined;
@@ -58,9 +58,9 @@ export interface WirePacket {
 export declare function checkRepo(repo: string, unordered?: boolean): void;
 export declare function checkContent(content: Content): void;
 /**
- * Writes the fields of a packet, without a position. The caller checks repo, which is empty in a
- * next step. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, without a position. The caller must validate `repo`, which is empty for packets from
+ * `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 export declare function writePacket(writer: Writer, repo: string, content: Content, options: PacketOptions): void;
-/** Reads a packet. A right guess of its repository saves decoding the name. */
+/** Reads a packet. If its repository equals `repoGuess`, that string is reused instead of decoding the name. */
 export declare function readPacket(reader: Reader, repoGuess?: string): WirePacket;

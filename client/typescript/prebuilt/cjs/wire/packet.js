@@ -5,8 +5,8 @@ exports.checkRepo = checkRepo;
 exports.checkContent = checkContent;
 exports.writePacket = writePacket;
 exports.readPacket = readPacket;
-// The message CodePacket, and the limits that no node setting raises. The client checks them before it sends, because a
-// refusal by the node costs the following packets a round trip and a new epoch.
+// Encodes and decodes the message CodePacket. The client checks the fixed limits before it sends a packet, because after a
+// refusal by the node, the following packets need another round trip and a new epoch.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const crc32c_js_1 = require("./crc32c.js");
@@ -33,8 +33,8 @@ function checkContent(content) {
     }
 }
 /**
- * Writes the fields of a packet, without a position. The caller checks repo, which is empty in a
- * next step. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, without a position. The caller must validate `repo`, which is empty for packets from
+ * `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 function writePacket(writer, repo, content, options) {
     checkContent(content);
@@ -51,7 +51,7 @@ function writePacket(writer, repo, content, options) {
         writer.fixed32(13, (0, crc32c_js_1.crc32c)(writer.buffer, writer.length - size, writer.length));
     writeOptions(writer, options);
 }
-/** The size of a field's bytes, given its size with a tag of one byte and its length. */
+/** Returns the size of a field's value. `fieldSize` also includes the one-byte tag and the length prefix. */
 function payloadSize(fieldSize) {
     let size = Math.max(fieldSize - 2, 0);
     while (size > 0 && 1 + (0, writer_js_1.varintSize)(size) + size > fieldSize)
@@ -118,7 +118,7 @@ function checkDate(date) {
         throw (0, errors_js_1.invalid)("createdAt", "must be a Date in the years 1970 to 9999");
     return Math.floor(ms);
 }
-/** Reads a packet. A right guess of its repository saves decoding the name. */
+/** Reads a packet. If its repository equals `repoGuess`, that string is reused instead of decoding the name. */
 function readPacket(reader, repoGuess = "") {
     const p = {
         repo: "", content: NO_BYTES, metadata: {}, id: "", priority: "normal", contentEncoding: "identity", kind: "",

@@ -2,16 +2,16 @@ import { type Refusal } from "./refusal.js";
 import { type Writer } from "./writer.js";
 /** Confirms that a packet is synced to disk on a majority of its partition's replicas. */
 export interface Receipt {
-    /** For an unordered packet, the name has a suffix. */
+    /** The packet's repository. For an unordered packet, the name has a suffix. */
     repo: string;
     id: string;
     /** The packet's number within its repository, from 1. */
     sequence: number;
-    /** A packet with this id was already stored, or the client's own resend found it stored. `sequence` is that packet's. */
+    /** Whether the packet was already stored, under the same id or by an earlier try of this client. `sequence` refers to the stored packet. */
     duplicate: boolean;
     /** The stored packet with this id has other content. */
     contentDiffers: boolean;
-    /** The stored packet is a dead letter of this group, under `deadSequence`. */
+    /** The group, if any, in which the stored packet is a dead letter. `deadSequence` is the dead letter's sequence. */
     deadGroup?: string;
     deadSequence?: number;
     /** Why the stored packet was cancelled or removed, and how to send it anew. */
@@ -20,14 +20,14 @@ export interface Receipt {
 /** The partitions' leaders, as far as one node knows them. */
 export interface Routes {
     clusterId: string;
-    /** The node that reports. */
+    /** The id of the node that sent these routes. */
     nodeId: string;
     hashSeed: bigint;
     nodes: {
         id: string;
         http: string;
     }[];
-    /** `leader` is an index of `nodes`, counted from 1, or 0. */
+    /** `leader` is an index into `nodes`, counted from 1. It is 0 if the leader is unknown. */
     partitions: {
         leader: number;
         term: number;
@@ -42,9 +42,9 @@ export interface Outgoing {
     /** 0 for a packet without a position. */
     readonly position: number;
 }
-/** The most that a position and the packet's own header add to a packet's bytes. */
+/** The maximum number of bytes that the position and the field header add to an encoded packet. */
 export declare const MAX_OVERHEAD = 160;
-/** Encodes a frame. producer is the encoded first field of a position. */
+/** Encodes a frame. `producer` is the producer's name, encoded as the first field of a Position message. */
 export declare function writeFrame(writer: Writer, packets: readonly Outgoing[], producer: Uint8Array): Uint8Array;
 /** Decodes the answer to a frame of these packets. */
 export declare function readAnswer(body: Uint8Array, packets: readonly Outgoing[]): {

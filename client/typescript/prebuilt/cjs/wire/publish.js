@@ -7,9 +7,9 @@ exports.readAnswer = readAnswer;
 const reader_js_1 = require("./reader.js");
 const refusal_js_1 = require("./refusal.js");
 const writer_js_1 = require("./writer.js");
-/** The most that a position and the packet's own header add to a packet's bytes. */
+/** The maximum number of bytes that the position and the field header add to an encoded packet. */
 exports.MAX_OVERHEAD = 160;
-/** Encodes a frame. producer is the encoded first field of a position. */
+/** Encodes a frame. `producer` is the producer's name, encoded as the first field of a Position message. */
 function writeFrame(writer, packets, producer) {
     writer.reserve(packets.reduce((size, packet) => size + packet.bytes.length + producer.length + 26, 16));
     for (const { bytes, epoch, position } of packets) {

@@ -19,21 +19,21 @@ export declare class Reader {
     fixed64(): bigint;
     /** Returns a view of the buffer, not a copy. */
     bytes(): Uint8Array;
-    /** Reads text. If the caller can guess it, and it is ASCII, no string is allocated. */
+    /** Reads a string. If it is ASCII and equals `guess`, `guess` is returned to avoid an allocation. */
     string(guess?: string): string;
     /** Returns a reader of a nested message. */
     message(): Reader;
-    /** Returns a reader that continues from here, and leaves this one in its place. */
+    /** Returns an independent reader that starts at the current offset. */
     fork(): Reader;
-    /** Adds one pair of a `map<string, string>` to pairs. */
+    /** Reads one entry of a `map<string, string>` into `pairs`. */
     pair(pairs: Record<string, string>): void;
     /** Reads a Duration or a Timestamp, in milliseconds. */
     time(): number;
     skip(): void;
-    /** Reads an int64. A sender's timestamp may be before 1970. */
+    /** Reads a signed int64. The sign is needed for timestamps before 1970. */
     private signed;
     private varint;
-    /** Moves past a field that has a size, and returns where its bytes start. */
+    /** Skips a length-delimited field, and returns the offset at which its value starts. */
     private delimited;
     private advance;
     private expect;

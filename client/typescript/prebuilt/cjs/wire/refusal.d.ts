@@ -1,6 +1,6 @@
 import { type ErrorDetails, type WaystationError } from "../errors.js";
 import type { Reader } from "./reader.js";
-/** The message `Error`. It is cheaper than an exception, which records a stack. */
+/** A decoded `Error` message. It is a plain object, because creating an exception with its stack trace is slow. */
 export interface Refusal extends Required<Omit<ErrorDetails, "cause">> {
     code: string;
     detail: string;

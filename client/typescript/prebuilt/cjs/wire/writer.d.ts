@@ -1,7 +1,7 @@
 /** Writes protobuf fields into a buffer that grows. As in proto3, a scalar with its zero value is left out. */
 export declare class Writer {
     buffer: Uint8Array;
-    /** The number of bytes written. Lower it to take fields back. */
+    /** The number of bytes written. Reduce it to discard the last fields. */
     length: number;
     constructor(capacity?: number);
     /** Writes a whole number from 0 to 2^53. */
@@ -16,16 +16,16 @@ export declare class Writer {
     map(field: number, pairs: Readonly<Record<string, string>>): this;
     /** Writes a Duration, or a Timestamp from 1970 on, given in whole milliseconds. */
     time(field: number, ms: number): this;
-    /** Begins a nested message. Pass the result to `end`, with the same guess of its size. A good guess saves a copy. */
+    /** Begins a nested message. `guess` is its estimated size; a good estimate avoids a copy. Pass the result and the same `guess` to `end`. */
     begin(field: number, guess?: number): number;
     end(start: number, guess?: number): this;
     /** Writes the tag and the size of a field whose bytes follow. */
     header(field: number, size: number): this;
     /** Appends bytes that are already encoded. */
     raw(bytes: Uint8Array): this;
-    /** Returns what was written, without a copy. */
+    /** Returns a view of the written bytes, not a copy. */
     finish(): Uint8Array;
-    /** Makes room for that many more bytes. */
+    /** Grows the buffer, if necessary, to fit the given number of additional bytes. */
     reserve(bytes: number): void;
     private varint;
     /** Appends text if it is ASCII. For short text, this loop is faster than a call of the encoder. */

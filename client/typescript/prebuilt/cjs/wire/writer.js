@@ -6,7 +6,7 @@ const encoder = new TextEncoder();
 /** Writes protobuf fields into a buffer that grows. As in proto3, a scalar with its zero value is left out. */
 class Writer {
     buffer;
-    /** The number of bytes written. Lower it to take fields back. */
+    /** The number of bytes written. Reduce it to discard the last fields. */
     length = 0;
     constructor(capacity = 256) {
         this.buffer = new Uint8Array(capacity);
@@ -58,7 +58,7 @@ class Writer {
         const start = this.begin(field);
         return this.uint(1, Math.floor(ms / 1000)).uint(2, (ms % 1000) * 1e6).end(start);
     }
-    /** Begins a nested message. Pass the result to `end`, with the same guess of its size. A good guess saves a copy. */
+    /** Begins a nested message. `guess` is its estimated size; a good estimate avoids a copy. Pass the result and the same `guess` to `end`. */
     begin(field, guess = 0) {
         this.header(field, guess);
         return this.length;
@@ -89,11 +89,11 @@ class Writer {
         this.length += bytes.length;
         return this;
     }
-    /** Returns what was written, without a copy. */
+    /** Returns a view of the written bytes, not a copy. */
     finish() {
         return this.buffer.subarray(0, this.length);
     }
-    /** Makes room for that many more bytes. */
+    /** Grows the buffer, if necessary, to fit the given number of additional bytes. */
     reserve(bytes) {
         if (this.length + bytes <= this.buffer.length)
             return;

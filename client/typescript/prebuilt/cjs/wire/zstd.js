@@ -1,20 +1,20 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.decodeFrames = decodeFrames;
-// The framing of zstd, from RFC 8878. Depending on its version, Node.js stops after the first frame, and returns a part
-// of a frame that is cut off, both without an error. So it gets only single, complete frames.
+// Splits zstd data into frames (RFC 8878), so that Node.js decodes only single, complete frames. Some versions of Node.js
+// silently ignore all frames after the first, or return partial data for a truncated frame.
 const bytes_js_1 = require("./bytes.js");
 const MAGIC = 0xfd2fb528;
-const SKIPPABLE_MAGIC = 0x184d2a5; // without its lowest four bits
+const SKIPPABLE_MAGIC = 0x184d2a5; // the magic number of a skippable frame, without its lowest four bits
 const RLE_BLOCK = 1;
-/** Node.js holds a few KiB for each decoder until the whole content is decoded. */
+/** The number of frames is limited, because Node.js holds a few KiB for each frame until the whole content is decoded. */
 const MAX_FRAMES = 65_536;
 /** Decodes each frame with `decode`, which must fail if the result would exceed its second argument. */
 function decodeFrames(content, maxBytes, decode) {
     const parts = [];
     let size = 0;
     for (const frame of frames(content)) {
-        const part = decode(frame, maxBytes - size + 1); // Node.js refuses a limit of 0
+        const part = decode(frame, maxBytes - size + 1); // add 1, because Node.js refuses a limit of 0
         if ((size += part.length) > maxBytes)
             throw new RangeError(`more than ${maxBytes} bytes`);
         parts.push(part);

@@ -1,8 +1,8 @@
 import type { Call } from "./call.js";
 import type { AcrossHandler } from "./packet.js";
 /**
- * Turns concurrent calls for single packets into one call of an `AcrossHandler`. The worker sees only
- * slow handlers, so order, leases, time limits and drains need no second implementation.
+ * Combines concurrent calls for single packets into one call of an `AcrossHandler`. To the worker, these are ordinary
+ * handler calls, so its code for order, leases, time limits and drains applies unchanged.
  */
 export declare class Batcher {
     private readonly handler;
@@ -14,14 +14,14 @@ export declare class Batcher {
     private timer;
     private stopped;
     constructor(handler: AcrossHandler, size: number, waitMs: number, concurrency: number);
-    /** The worker's runner. */
+    /** The Runner that the worker calls. It adds the call's packet to the next batch, and resolves with that packet's result. */
     readonly join: (call: Call) => Promise<unknown>;
-    /** Gives up the packets that wait for a batch. The draining worker does not charge an `AbortError`. */
+    /** Rejects the packets that wait for a batch. It uses an `AbortError`, so that the draining worker does not count an attempt. */
     stop(): void;
     /** Starts the batches that are full or due. Only a timer starts a partial batch, so packets that arrived together stay together. */
     private advance;
     private run;
-    /** Calls the handler. After an error that may be one packet's fault, it calls the handler with each half. */
+    /** Calls the handler. If a single packet may have caused an error, the batch is split and each half is tried again. */
     private call;
     private fail;
 }

@@ -3,8 +3,8 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Batcher = void 0;
 const outcomes_js_1 = require("./outcomes.js");
 /**
- * Turns concurrent calls for single packets into one call of an `AcrossHandler`. The worker sees only
- * slow handlers, so order, leases, time limits and drains need no second implementation.
+ * Combines concurrent calls for single packets into one call of an `AcrossHandler`. To the worker, these are ordinary
+ * handler calls, so its code for order, leases, time limits and drains applies unchanged.
  */
 class Batcher {
     handler;
@@ -21,7 +21,7 @@ class Batcher {
         this.waitMs = waitMs;
         this.concurrency = concurrency;
     }
-    /** The worker's runner. */
+    /** The Runner that the worker calls. It adds the call's packet to the next batch, and resolves with that packet's result. */
     join = async (call) => {
         const [packet] = call.packets;
         call.limitFrom = Infinity;
@@ -35,7 +35,7 @@ class Batcher {
             this.advance(false);
         });
     };
-    /** Gives up the packets that wait for a batch. The draining worker does not charge an `AbortError`. */
+    /** Rejects the packets that wait for a batch. It uses an `AbortError`, so that the draining worker does not count an attempt. */
     stop() {
         clearTimeout(this.timer);
         this.stopped = new DOMException("the worker is stopping", "AbortError");
@@ -71,7 +71,7 @@ class Batcher {
         this.running--;
         this.advance(false);
     }
-    /** Calls the handler. After an error that may be one packet's fault, it calls the handler with each half. */
+    /** Calls the handler. If a single packet may have caused an error, the batch is split and each half is tried again. */
     async call(all) {
         for (const { call, reject } of all)
             if (call.reason !== undefined)

@@ -6,13 +6,13 @@ export interface BreakerOptions {
     restMs?: number;
     /** The number of trial packets that must succeed to close the breaker. The default is 1. */
     trials?: number;
-    /** Selects the errors that count. Others count as successes. By default all count except `Dead`. */
+    /** Decides which errors count as failures. Other errors count as successes. By default, every error except `Dead` is a failure. */
     isFailure?: (error: unknown) => boolean;
-    /** Is called at each change of state. It replaces the warning. */
+    /** Called at each change of state, instead of the default warning. */
     onChange?: (state: BreakerState, error: unknown) => void;
 }
 export type BreakerState = "closed" | "half-open" | "open";
-/** The circuit breaker's state machine. It has no clock. */
+/** The circuit breaker's state machine. The caller passes in the current time. */
 export declare class Breaker {
     private readonly options;
     private readonly changed;
@@ -28,7 +28,7 @@ export declare class Breaker {
     openFor(now: number): number;
     allows(now: number): boolean;
     onStart(): void;
-    /** Records a call that says nothing about the service, such as one whose lease was lost. */
+    /** Records a call that counts as neither success nor failure, such as a call whose lease was lost. */
     onIgnored(generation: number): void;
     onSuccess(generation: number): void;
     onError(generation: number, error: unknown, now: number): void;

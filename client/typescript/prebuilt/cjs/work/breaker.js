@@ -1,7 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Breaker = void 0;
-/** The circuit breaker's state machine. It has no clock. */
+/** The circuit breaker's state machine. The caller passes in the current time. */
 class Breaker {
     options;
     changed;
@@ -28,7 +28,7 @@ class Breaker {
     onStart() {
         this.trialsStarted++;
     }
-    /** Records a call that says nothing about the service, such as one whose lease was lost. */
+    /** Records a call that counts as neither success nor failure, such as a call whose lease was lost. */
     onIgnored(generation) {
         if (generation === this.generation)
             this.trialsStarted--;

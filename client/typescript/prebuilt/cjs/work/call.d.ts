@@ -7,11 +7,11 @@ export declare class Call {
     limitFrom: number;
     /** Why the handler should stop. */
     reason: Error | undefined;
-    /** The outcome is decided. The handler may still run if it was abandoned, but has no effect any more. */
+    /** Whether the call's outcome is decided. An abandoned handler may still be running, but can no longer change the outcome. */
     ended: boolean;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon: (() => void) | undefined;
-    /** An AbortController costs more than the rest of a packet's path, so it is made only if it is used. */
+    /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
     private controller;
     /** @param limitFrom When the time limit starts to count. */
     constructor(packets: [Delivery, ...Delivery[]], startedAt: number, breakerGeneration: number, limitFrom?: number);

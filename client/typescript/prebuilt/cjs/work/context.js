@@ -5,6 +5,6 @@ const node_async_hooks_1 = require("node:async_hooks");
 /** Returns a function whose calls each begin with the present values of all AsyncLocalStorages. */
 function isolate(handler) {
     const origin = new node_async_hooks_1.AsyncResource("waystation.work");
-    // Before Node.js 24, `enterWith` changes the current resource, so each call needs its own.
+    // Each call needs its own AsyncResource, because before Node.js 24, `enterWith` modifies the current resource.
     return (input) => origin.runInAsyncScope(() => new node_async_hooks_1.AsyncResource("waystation.call").runInAsyncScope(handler, undefined, input));
 }

@@ -5,17 +5,17 @@ import { type Reader } from "../wire/reader.js";
 import type { Call } from "./call.js";
 import type { WorkConfig } from "./options.js";
 import { type BatchPacket, type Limited, type NextOptions, type Output, RESTART_LIMIT } from "./packet.js";
-/** What all parts of one worker share. */
+/** The state that all parts of one worker share. */
 export interface WorkContext {
     connection: Connection;
     compression: Compression;
     config: WorkConfig;
 }
-/** The message `Delivery`, and what the handler has set for its settlement. Handlers see it as a `Packet`. */
+/** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
 export declare class Delivery implements BatchPacket, Limited {
     #private;
     readonly repo: string;
-    /** Set by `prepare`. */
+    /** The verified, decompressed content. It is empty until `prepare` has run. */
     content: Uint8Array<ArrayBufferLike>;
     sequence: number;
     attempt: number;
@@ -25,7 +25,7 @@ export declare class Delivery implements BatchPacket, Limited {
     superseded: number;
     supersededMetadata: Record<string, string>;
     leaseMs: number;
-    /** By the node's clock. */
+    /** When the lease expires, according to the node's clock. */
     leaseExpiresAt: number;
     redelivered: boolean;
     /** The packet uses no credit. */
@@ -53,12 +53,12 @@ export declare class Delivery implements BatchPacket, Limited {
     next(content: Content, options?: NextOptions): void;
     done(result?: unknown): void;
     [RESTART_LIMIT](delayMs: number): void;
-    /** Joins a handler call. A packet that a call leaves unsettled joins another one later. */
+    /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
     join(call: Call): void;
     /** Verifies and decompresses the content. It returns a promise only if the codec is asynchronous. */
     prepare(): Promise<void> | undefined;
-    /** Drops what is valid only if the packet is done. The cost was incurred in any case. */
+    /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
     discardReply(): void;
-    /** Returns a promise if live output is still on its way. */
+    /** Returns a promise if live output is still being sent. */
     flushOutput(): Promise<void> | undefined;
 }

@@ -5,13 +5,13 @@ import type { Lane, Ledger } from "./ledger.js";
 import { type LeaseRef } from "./messages.js";
 import type { WorkConfig } from "./options.js";
 import { ReadAhead } from "./readahead.js";
-/** Calls the user's handler. Unless it marks some of the packets as done, its value is the first one's result. */
+/** Calls the user's handler. The return value is the first packet's result, unless the runner itself marks packets as done. */
 export type Runner = (call: Call) => unknown;
-/** What the dispatcher needs from the worker. */
+/** The worker's methods that the dispatcher calls. */
 export interface DispatcherHost {
-    /** Reports whether handlers may start before the event loop has had a turn. */
+    /** Reports whether another handler may start now, without first yielding to the event loop. */
     hasTime(now: number): boolean;
-    /** Schedules a turn, in which the worker sends what is new. */
+    /** Schedules the worker to send its pending messages. */
     wake(): void;
 }
 /** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
@@ -24,9 +24,9 @@ export declare class Dispatcher {
     readonly breaker: Breaker | undefined;
     /** The number of calls whose settlements are not in the ledger yet. */
     running: number;
-    /** No handler starts any more. */
+    /** If true, no further handler calls start. */
     draining: boolean;
-    /** The node accepts returned leases. */
+    /** Whether the node accepts returned leases. */
     canReturn: boolean;
     unconfirmedReturns: number;
     /**
@@ -48,7 +48,7 @@ export declare class Dispatcher {
     pump(now: number): void;
     private mayStart;
     private takeNext;
-    /** The group is held, or the handler has turned slow in the middle of a large lease. */
+    /** Reports whether to release a lane's remaining packets, because the group is held or the handler is too slow for a large lease. */
     private mustRelease;
     private release;
     private start;
@@ -60,8 +60,8 @@ export declare class Dispatcher {
     private onHold;
     /** Abandons the calls that have reached the time limit. */
     enforceTimeLimit(now: number): void;
-    /** Aborts a lane's call and frees its place, whether or not the handler returns. */
+    /** Aborts a lane's call. The call stops counting against the concurrency, even if the handler never returns. */
     abandon(lane: Lane, reason: Error): void;
-    /** Takes out the leases that should go to other workers: all waiting ones, or those that wait in vain. */
+    /** Removes the leases that should go back to the node, such as those that have waited too long. If `all` is true, it removes every waiting lease. */
     takeReturns(now: number, all: boolean): LeaseRef[];
 }

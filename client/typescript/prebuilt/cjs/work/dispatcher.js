@@ -7,11 +7,11 @@ const messages_js_1 = require("./messages.js");
 const outcomes_js_1 = require("./outcomes.js");
 const readahead_js_1 = require("./readahead.js");
 const settlement_js_1 = require("./settlement.js");
-/** How long a lease waits for a handler before it is returned, and a suspect packet for its isolation. */
+/** How long a lease waits for a free handler before it is returned. It also limits how long a suspect packet waits to run alone. */
 const MAX_WAIT_MS = 1000;
-/** After this many packets in a row, a lane lets the others go first. */
+/** After this many consecutive packets, a lane yields to the other lanes. */
 const PACKETS_PER_TURN = 32;
-/** For this long after a hold, new deliveries are released: their partition may not have known of the hold. */
+/** For this long after a HoldGroup, new deliveries are released, because their partition may not know of the hold yet. */
 const HOLD_SPREAD_MS = 250;
 /** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
 class Dispatcher {
@@ -23,9 +23,9 @@ class Dispatcher {
     breaker;
     /** The number of calls whose settlements are not in the ledger yet. */
     running = 0;
-    /** No handler starts any more. */
+    /** If true, no further handler calls start. */
     draining = false;
-    /** The node accepts returned leases. */
+    /** Whether the node accepts returned leases. */
     canReturn = false;
     unconfirmedReturns = 0;
     /**
@@ -85,7 +85,7 @@ class Dispatcher {
                 if (lane === undefined)
                     break;
                 if (!lane.canStart(this.now))
-                    continue; // a confirmed renewal schedules it again
+                    continue; // the lane is scheduled again when its lease is renewed
                 if (this.mustRelease(lane))
                     this.release(lane);
                 else
@@ -119,7 +119,7 @@ class Dispatcher {
             lane.runnable = false;
         return lane;
     }
-    /** The group is held, or the handler has turned slow in the middle of a large lease. */
+    /** Reports whether to release a lane's remaining packets, because the group is held or the handler is too slow for a large lease. */
     mustRelease(lane) {
         if (lane.heldToken === lane.token)
             return true;
@@ -174,7 +174,7 @@ class Dispatcher {
             this.finish(lane, call, failed, value);
         }
         else {
-            // The node refuses output after the settlement.
+            // Send the live output first, because the node refuses output after the settlement.
             void Promise.all(outputs).then(() => this.finish(lane, call, failed, value));
         }
     }
@@ -186,7 +186,7 @@ class Dispatcher {
         let succeeded = true;
         lane.call = undefined;
         for (const packet of packets) {
-            // If a batch fails after all its packets are marked, the last one takes the failure.
+            // If the handler throws after marking all packets as done, the last packet fails.
             const fails = failed && (!packet.finished || settled === packets.length - 1);
             if (fails && interrupted && !(call.reason instanceof outcomes_js_1.LeaseLost))
                 this.ledger.settle(lane, packet, (0, settlement_js_1.releaseSettlement)(packet, true));
@@ -229,7 +229,7 @@ class Dispatcher {
             return !(call.reason instanceof outcomes_js_1.TimeLimitExceeded);
         if (!this.draining)
             return false;
-        // Handlers often use the signal that was passed to `work`, which aborts before their own.
+        // Also check the signal that was passed to `work`. Handlers often use it, and it aborts earlier than `packet.signal`.
         const { signal } = this.config;
         return (signal?.aborted === true && error === signal.reason) || error?.name === "AbortError";
     }
@@ -247,7 +247,7 @@ class Dispatcher {
                 this.abandon(lane, new outcomes_js_1.TimeLimitExceeded(timeLimitMs));
         }
     }
-    /** Aborts a lane's call and frees its place, whether or not the handler returns. */
+    /** Aborts a lane's call. The call stops counting against the concurrency, even if the handler never returns. */
     abandon(lane, reason) {
         const { call } = lane;
         if (call === undefined || call.ended)
@@ -256,7 +256,7 @@ class Dispatcher {
         call.onAbandon?.();
         this.end(lane, call, true, reason);
     }
-    /** Takes out the leases that should go to other workers: all waiting ones, or those that wait in vain. */
+    /** Removes the leases that should go back to the node, such as those that have waited too long. If `all` is true, it removes every waiting lease. */
     takeReturns(now, all) {
         const returns = [];
         if (!this.canReturn)

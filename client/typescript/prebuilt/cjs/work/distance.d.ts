@@ -1,13 +1,13 @@
 /**
- * Measures how long the cluster takes to answer a settlement. A unit of credit carries one packet in that time, so a
+ * Measures how long the cluster takes to answer a settlement. Each unit of credit allows one packet per round trip, so a
  * worker that is far from the leaders multiplies its default credit.
  */
 export declare class LeaderDistance {
-    /** The shortest round trips of two periods. */
+    /** The shortest round trip of the current period, and of the previous period. */
     private currentMs;
     private previousMs;
     private periodEnd;
-    /** A recent size, which rises at once and falls slowly. */
+    /** An estimate of the packet size, which rises at once and falls slowly. */
     private packetBytes;
     recordRoundTrip(tookMs: number, now: number): void;
     recordPackets(bytes: number, count: number): void;

@@ -9,11 +9,11 @@ export declare class Lane implements LeaseRef {
     /** The lease token of the newest grant. */
     token: number;
     queue: Delivery[];
-    /** Of all packets that were queued. */
+    /** The highest sequence of all packets that were queued. */
     highestSequence: number;
-    /** The running handler call. Its packets precede the queue. */
+    /** The running handler call. Its packets come before those in `queue`. */
     call: Call | undefined;
-    /** Unanswered, in the order in which the packets finished. */
+    /** The unanswered settlements, in the order in which their packets finished. */
     settlements: Settlement[];
     resendAt: number;
     /** A packet of the grant failed. */
@@ -22,7 +22,7 @@ export declare class Lane implements LeaseRef {
     lost: boolean;
     /** The lease was lost on an earlier stream, so the node may redeliver the grant. */
     mayRegain: boolean;
-    /** The grant whose packets must not start, because the group is held. */
+    /** The token of a grant whose packets must not start because of a group hold. */
     heldToken: number;
     leaseMs: number;
     /** No packet starts after this time, until a renewal is confirmed. */
@@ -32,17 +32,17 @@ export declare class Lane implements LeaseRef {
     renewAt: number;
     /** The send times of the unanswered renewals. */
     renewalsSent: number[];
-    /** For how long this stream has refused to renew the lease. A late answer does not count: it may wait behind deliveries. */
+    /** How long renewals have been refused on this stream. A delayed answer is not a refusal, because it may be queued behind deliveries. */
     refusedMs: number | undefined;
-    /** The lane is in the dispatcher's queue, and since when. */
+    /** Whether the lane is in the dispatcher's queue. `waitingSince` is the time at which it was queued. */
     runnable: boolean;
     waitingSince: number;
-    /** The packets of the newest grant that handlers have finished, and the time that they took. */
+    /** How many packets of the newest grant are finished. `handlerMs` is their total handler time. */
     handled: number;
     handlerMs: number;
     constructor(repo: string);
     canStart(now: number): boolean;
-    /** Settlements must take effect before their lease is returned. */
+    /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned(): boolean;
     isStale(delivery: Delivery): boolean;
     /** Reports whether this packet of the newest grant is queued, running or being settled. */
@@ -56,7 +56,7 @@ export declare class Lane implements LeaseRef {
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
  * - A grant that is redelivered after a reconnect adds only unknown packets, so none runs twice.
  * - The clock alone never ends a lease, because the node renews it while the event loop is blocked.
- *   A lease that is past its time starts no packet until a renewal is confirmed. It is lost when
+ * After a lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when
  *   the node says so, or when the event loop has run for a lease's length without a confirmation.
  */
 export declare class Ledger {
@@ -68,31 +68,31 @@ export declare class Ledger {
     unanswered: number;
     /** For each repository, the newest grant that has ended on this stream. Its late deliveries must not run. */
     private readonly endedGrants;
-    /** `onExpired` is called when a running handler loses its lease, unless that was revoked on purpose. */
+    /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
     constructor(onExpired?: ((repo: string, reason: LeaseLost) => void) | undefined);
-    /** Queues a delivery that was granted `ageMs` ago. Returns its lane, unless it is stale or known. */
+    /** Queues a delivery that was granted `ageMs` ago, and returns its lane. Returns undefined for a stale or duplicate delivery. */
     deliver(delivery: Delivery, now: number, ageMs: number): Lane | undefined;
     private beginGrant;
-    /** Records a packet's settlement. A failure under a stale lease is dropped: the node has the packet back. */
+    /** Records a packet's settlement. A failure under a stale lease is not sent, because the node has already taken the packet back. */
     settle(lane: Lane, delivery: Delivery, settlement: Settlement): void;
     /** Processes the answer to a settlement, and returns the settlement if the answer is final. */
     onSettled(repo: string, sequence: number, error: WaystationError | undefined, now: number): Settlement | undefined;
     /** Returns the lanes whose renewal is due, and records those renewals as sent. */
     takeDueRenewals(now: number): Lane[];
-    /** Processes the answer to a renewal. If the lease was extended, returns when the renewal was sent. */
+    /** Processes the answer to a renewal. If the lease was extended, returns the time at which the renewal was sent. */
     onRenewed(lane: Lane, token: number, error: WaystationError | undefined, now: number): number | undefined;
-    /** Ends a grant that the node has revoked. The notice may overtake the grant's deliveries. */
+    /** Ends a grant that the node has revoked. The revocation may arrive before the grant's deliveries. */
     revoke({ repo, token }: LeaseRef, error: WaystationError): void;
-    /** Notes that the event loop has run for `ms`, and ends the leases that are unconfirmed for too long. Reports whether there were any. */
+    /** Advances the lease timers by `ms`, and ends the leases that have gone too long without a renewal. Reports whether any lease ended. */
     age(ms: number): boolean;
-    /** Reports whether a lease's renewals have failed for so long that another node should be tried while it lasts. */
+    /** Reports whether renewals have failed for so long that the worker should try another node before the lease expires. */
     renewalOverdue(): boolean;
     /** Drops the queued packets of a lane, and aborts its handler. */
     lose(lane: Lane, reason: Error): void;
     private abort;
     /** Forgets a grant whose packets return to the node. */
     giveBack(lane: Lane): void;
-    /** Makes all unanswered settlements and all renewals due. */
+    /** Schedules all unanswered settlements and all renewals for sending on the new stream. */
     onReconnect(): void;
     dropIfUnused(lane: Lane): void;
     private endGrant;

@@ -9,11 +9,11 @@ class Lane {
     /** The lease token of the newest grant. */
     token = 0;
     queue = [];
-    /** Of all packets that were queued. */
+    /** The highest sequence of all packets that were queued. */
     highestSequence = 0;
-    /** The running handler call. Its packets precede the queue. */
+    /** The running handler call. Its packets come before those in `queue`. */
     call;
-    /** Unanswered, in the order in which the packets finished. */
+    /** The unanswered settlements, in the order in which their packets finished. */
     settlements = [];
     resendAt = 0;
     /** A packet of the grant failed. */
@@ -22,7 +22,7 @@ class Lane {
     lost = false;
     /** The lease was lost on an earlier stream, so the node may redeliver the grant. */
     mayRegain = false;
-    /** The grant whose packets must not start, because the group is held. */
+    /** The token of a grant whose packets must not start because of a group hold. */
     heldToken = 0;
     leaseMs = 0;
     /** No packet starts after this time, until a renewal is confirmed. */
@@ -32,12 +32,12 @@ class Lane {
     renewAt = 0;
     /** The send times of the unanswered renewals. */
     renewalsSent = [];
-    /** For how long this stream has refused to renew the lease. A late answer does not count: it may wait behind deliveries. */
+    /** How long renewals have been refused on this stream. A delayed answer is not a refusal, because it may be queued behind deliveries. */
     refusedMs;
-    /** The lane is in the dispatcher's queue, and since when. */
+    /** Whether the lane is in the dispatcher's queue. `waitingSince` is the time at which it was queued. */
     runnable = false;
     waitingSince = 0;
-    /** The packets of the newest grant that handlers have finished, and the time that they took. */
+    /** How many packets of the newest grant are finished. `handlerMs` is their total handler time. */
     handled = 0;
     handlerMs = 0;
     constructor(repo) {
@@ -46,7 +46,7 @@ class Lane {
     canStart(now) {
         return this.call === undefined && this.queue.length > 0 && now < this.validUntil;
     }
-    /** Settlements must take effect before their lease is returned. */
+    /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned() {
         return this.call === undefined && this.settlements.length === 0 && this.queue.length > 0;
     }
@@ -69,7 +69,7 @@ class Lane {
 exports.Lane = Lane;
 const MAX_ENDED_GRANTS = 1 << 16;
 const MIN_RESEND_DELAY_MS = 5;
-/** Longer than an election. */
+/** How long renewals may be refused before another node is tried. It is longer than a leader election. */
 const RENEWAL_PATIENCE_MS = 2500;
 /**
  * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock
@@ -79,7 +79,7 @@ const RENEWAL_PATIENCE_MS = 2500;
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
  * - A grant that is redelivered after a reconnect adds only unknown packets, so none runs twice.
  * - The clock alone never ends a lease, because the node renews it while the event loop is blocked.
- *   A lease that is past its time starts no packet until a renewal is confirmed. It is lost when
+ * After a lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when
  *   the node says so, or when the event loop has run for a lease's length without a confirmation.
  */
 class Ledger {
@@ -91,11 +91,11 @@ class Ledger {
     unanswered = 0;
     /** For each repository, the newest grant that has ended on this stream. Its late deliveries must not run. */
     endedGrants = new Map();
-    /** `onExpired` is called when a running handler loses its lease, unless that was revoked on purpose. */
+    /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
     constructor(onExpired) {
         this.onExpired = onExpired;
     }
-    /** Queues a delivery that was granted `ageMs` ago. Returns its lane, unless it is stale or known. */
+    /** Queues a delivery that was granted `ageMs` ago, and returns its lane. Returns undefined for a stale or duplicate delivery. */
     deliver(delivery, now, ageMs) {
         const token = delivery.leaseToken;
         if (token <= (this.endedGrants.get(delivery.repo) ?? 0))
@@ -125,12 +125,12 @@ class Ledger {
         lane.leaseMs = delivery.leaseMs;
         lane.renewalsSent.length = 0;
         lane.refusedMs = undefined;
-        const late = ageMs >= lane.leaseMs / 3; // another worker may have the repository by now
+        const late = ageMs >= lane.leaseMs / 3; // a late grant needs a renewal first, because another worker may have the repository by now
         lane.validUntil = late ? 0 : now - ageMs + lane.leaseMs;
         lane.patienceMs = late ? lane.leaseMs : lane.leaseMs - ageMs;
         lane.renewAt = late || delivery.redelivered ? now : now - ageMs + lane.leaseMs / 3;
     }
-    /** Records a packet's settlement. A failure under a stale lease is dropped: the node has the packet back. */
+    /** Records a packet's settlement. A failure under a stale lease is not sent, because the node has already taken the packet back. */
     settle(lane, delivery, settlement) {
         if (settlement.outcome !== messages_js_1.Outcome.Done) {
             if (lane.isStale(delivery))
@@ -183,7 +183,7 @@ class Ledger {
         }
         return due;
     }
-    /** Processes the answer to a renewal. If the lease was extended, returns when the renewal was sent. */
+    /** Processes the answer to a renewal. If the lease was extended, returns the time at which the renewal was sent. */
     onRenewed(lane, token, error, now) {
         const sentAt = token === lane.token ? lane.renewalsSent.shift() : undefined;
         if (sentAt === undefined)
@@ -192,7 +192,7 @@ class Ledger {
         if (error === undefined) {
             lane.refusedMs = undefined;
             lane.validUntil = Math.max(lane.validUntil, sentAt + lane.leaseMs);
-            // The answer may have waited while the event loop was blocked. The next renewal needs its chance.
+            // Allow at least half a lease for the next renewal, because a blocked event loop may have delayed this answer.
             lane.patienceMs = Math.max(lane.validUntil - now, lane.leaseMs / 2);
             return sentAt;
         }
@@ -203,14 +203,14 @@ class Ledger {
             this.lose(lane, outcomes_js_1.LeaseLost.from(error));
         return undefined;
     }
-    /** Ends a grant that the node has revoked. The notice may overtake the grant's deliveries. */
+    /** Ends a grant that the node has revoked. The revocation may arrive before the grant's deliveries. */
     revoke({ repo, token }, error) {
         const lane = this.lanes.get(repo);
         if (lane !== undefined && token >= lane.token)
             this.lose(lane, outcomes_js_1.LeaseLost.from(error));
         this.markEnded(repo, token);
     }
-    /** Notes that the event loop has run for `ms`, and ends the leases that are unconfirmed for too long. Reports whether there were any. */
+    /** Advances the lease timers by `ms`, and ends the leases that have gone too long without a renewal. Reports whether any lease ended. */
     age(ms) {
         let expired = false;
         for (const lane of this.lanes.values()) {
@@ -223,7 +223,7 @@ class Ledger {
         }
         return expired;
     }
-    /** Reports whether a lease's renewals have failed for so long that another node should be tried while it lasts. */
+    /** Reports whether renewals have failed for so long that the worker should try another node before the lease expires. */
     renewalOverdue() {
         for (const { refusedMs = 0, leaseMs } of this.lanes.values()) {
             if (refusedMs > Math.max(Math.min(RENEWAL_PATIENCE_MS, leaseMs / 4), 1000))
@@ -249,7 +249,7 @@ class Ledger {
         this.endGrant(lane);
         this.dropIfUnused(lane);
     }
-    /** Makes all unanswered settlements and all renewals due. */
+    /** Schedules all unanswered settlements and all renewals for sending on the new stream. */
     onReconnect() {
         this.endedGrants.clear(); // the node redelivers each open grant completely
         for (const lane of this.lanes.values()) {
@@ -265,7 +265,7 @@ class Ledger {
     dropIfUnused(lane) {
         if (lane.queue.length > 0 || lane.call !== undefined || lane.settlements.length > 0)
             return;
-        // More of the grant may follow, and a new lane would take an old renewal's answer for its own.
+        // Keep the lane while a renewal is unanswered. Otherwise the answer could be applied to a new lane of the same grant.
         if (lane.renewalsSent.length > 0)
             return;
         if (this.lanes.get(lane.repo) === lane)
@@ -278,12 +278,12 @@ class Ledger {
     }
     markEnded(repo, token) {
         if (this.endedGrants.size >= MAX_ENDED_GRANTS)
-            this.endedGrants.clear(); // the node still refuses stale tokens
+            this.endedGrants.clear(); // limits memory use, and is safe because the node refuses stale tokens
         this.endedGrants.set(repo, Math.max(token, this.endedGrants.get(repo) ?? 0));
     }
 }
 exports.Ledger = Ledger;
-/** Turns a settlement into a failure if its next packets are refused for good, so that a dead letter names the cause. */
+/** Turns a settlement into a failure if the node permanently refuses its next packets, so that a later dead letter shows the cause. */
 function failIfNextRefused(settlement, error) {
     if (settlement.next === undefined)
         return false;

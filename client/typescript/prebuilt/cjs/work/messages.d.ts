@@ -20,12 +20,12 @@ export interface Settlement extends LeaseRef {
     retryAfterMs: number;
     uncharged: boolean;
     holdGroup: boolean;
-    /** With a release: a handler had begun, so the packet stays charged to its group's limits. */
+    /** Whether a handler had started on a released packet. If so, the packet still counts against its group's limits. */
     started: boolean;
     cost: number | undefined;
-    /** Encoded packets. */
+    /** The encoded packets that this settlement publishes. */
     next: Uint8Array[] | undefined;
-    /** It was sent on the current stream. */
+    /** Whether the settlement was sent on the current stream. */
     sent: boolean;
     sentAt: number;
 }
@@ -36,7 +36,7 @@ export interface SettlementResult {
     dead: boolean;
 }
 export interface RenewResult extends LeaseRef {
-    /** By the node's clock. */
+    /** When the lease expires, according to the node's clock. */
     expiresAt: number;
     error: WaystationError | undefined;
 }
@@ -49,7 +49,7 @@ export interface WorkResponse {
     returnable: boolean;
     returned: number;
 }
-/** A WorkRequest with `pulse`. */
+/** An encoded WorkRequest with only the field `pulse` set. */
 export declare const PULSE: Uint8Array<ArrayBuffer>;
 /** Builds one WorkRequest after another. */
 export declare class WorkRequestWriter {
@@ -65,16 +65,16 @@ export declare class WorkRequestWriter {
     take(): Uint8Array;
     private lease;
 }
-/** The deliveries' content is a view of the payload. */
+/** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 export declare function readWorkResponse(payload: Uint8Array, context: WorkContext): WorkResponse;
 /** Splits a stream's body into frames: a byte of type, four bytes of big-endian length, and the payload. */
 export declare class FrameSplitter {
     private readonly onFrame;
     private readonly header;
-    /** The header, or a payload that spans chunks. */
+    /** The buffer being filled: either the header, or a payload that spans several chunks. */
     private part;
     private filled;
     constructor(onFrame: (type: number, payload: Uint8Array) => void);
-    /** A payload within one chunk is a view of that chunk. */
+    /** Parses the next chunk. A payload that lies entirely within the chunk is passed on without a copy. */
     push(chunk: Uint8Array): void;
 }

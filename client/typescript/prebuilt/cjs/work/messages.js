@@ -7,7 +7,7 @@ const refusal_js_1 = require("../wire/refusal.js");
 const writer_js_1 = require("../wire/writer.js");
 const delivery_js_1 = require("./delivery.js");
 exports.Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 };
-/** A WorkRequest with `pulse`. */
+/** An encoded WorkRequest with only the field `pulse` set. */
 exports.PULSE = new Uint8Array([0x40, 1]);
 /** Builds one WorkRequest after another. */
 class WorkRequestWriter {
@@ -35,7 +35,7 @@ class WorkRequestWriter {
             w.presentUint(9, s.cost);
         if (s.next !== undefined)
             for (const packet of s.next)
-                w.header(11, packet.length).raw(packet); // also if it is empty
+                w.header(11, packet.length).raw(packet); // `header` writes the field even for an empty packet
         w.end(start);
     }
     renew(lease) {
@@ -62,11 +62,11 @@ class WorkRequestWriter {
     }
 }
 exports.WorkRequestWriter = WorkRequestWriter;
-/** The deliveries' content is a view of the payload. */
+/** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 function readWorkResponse(payload, context) {
     const r = { deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0 };
     const reader = new reader_js_1.Reader(payload);
-    let repo = ""; // neighbours mostly have the same repository
+    let repo = ""; // the previous delivery's repository, which the next delivery usually shares
     for (let field; (field = reader.next());) {
         if (field === 1) {
             const delivery = new delivery_js_1.Delivery(reader.message(), repo, context);
@@ -131,13 +131,13 @@ const MAX_FRAME_BYTES = 32 << 20;
 class FrameSplitter {
     onFrame;
     header = new Uint8Array(HEADER_BYTES);
-    /** The header, or a payload that spans chunks. */
+    /** The buffer being filled: either the header, or a payload that spans several chunks. */
     part = this.header;
     filled = 0;
     constructor(onFrame) {
         this.onFrame = onFrame;
     }
-    /** A payload within one chunk is a view of that chunk. */
+    /** Parses the next chunk. A payload that lies entirely within the chunk is passed on without a copy. */
     push(chunk) {
         for (let at = 0; at < chunk.length;) {
             const taken = chunk.subarray(at, at + this.part.length - this.filled);

@@ -4,7 +4,7 @@ import type { BreakerOptions } from "./breaker.js";
 export interface WorkOptions {
     /** How many handler calls run at once, each for another repository. The default is 1. */
     concurrency?: number;
-    /** Drains the worker when it aborts. */
+    /** When this signal aborts, the worker drains and stops. */
     signal?: AbortSignal;
     /** Whether SIGTERM and SIGINT drain the worker. The default is true. Set false inside a host such as an editor. */
     handleSignals?: boolean;
@@ -16,7 +16,7 @@ export interface WorkOptions {
     timeLimitMs?: number;
     /** How soon another worker takes over after a crash: 1 s to 12 h. The default is the group's setting. */
     leaseMs?: number;
-    /** How many packets the worker holds at most, running or waiting. The default is 4 × concurrency, or two batches for each call, and grows far from the leaders. */
+    /** The most packets that the worker holds, running or waiting. Default: 4 × concurrency, or two batches per call, and more if round trips are long. */
     credit?: number;
     /** How many packets of one repository arrive under one lease. With `workBatch` the default is 32. */
     maxBatch?: number;
@@ -47,7 +47,7 @@ export interface WorkOptions {
 }
 /** The options of `workAcross`. Here `concurrency` counts batches, and the other options count packets. */
 export interface AcrossOptions extends WorkOptions {
-    /** The most packets of a batch: up to 4,096. The default is 32. */
+    /** The maximum number of packets in a batch: up to 4,096. The default is 32. */
     size?: number;
     /** How long the first packet of a batch waits for others. The default is 20. */
     waitMs?: number;
@@ -57,7 +57,7 @@ export interface Settled {
     repo: string;
     sequence: number;
     leaseToken: number;
-    /** What the worker reported. */
+    /** The outcome that the worker reported. */
     outcome: "done" | "retry" | "dead";
     /** The settlement made the packet a dead letter. */
     dead: boolean;
@@ -71,12 +71,12 @@ export interface WorkConfig extends Omit<WorkOptions, "breaker"> {
     worker: string;
     concurrency: number;
     credit: number;
-    /** The credit is the default, and no option relies on it. */
+    /** Whether the credit may grow when round trips are long. It is false if `credit`, `slowStart` or `breaker` is set. */
     creditGrows: boolean;
     maxBatch: number;
     drainTimeoutMs: number;
     timeLimitMs: number;
-    /** The most packets of one handler call. */
+    /** The maximum number of packets in one handler call. */
     callSize: number;
     largeLeases: boolean;
     extraPackets: boolean;

@@ -60,7 +60,7 @@ function configure(group, options, batches, processName) {
     const share = Math.min(Math.max(Math.floor(credit / concurrency), 1), DEFAULT_BATCH);
     const largeLeases = !batches && options.maxBatch === undefined;
     const limitsByCredit = options.credit !== undefined || Boolean(options.slowStart) || Boolean(options.breaker);
-    // 24 UTF-16 units are at most 72 bytes, and the id has 128.
+    // Shorten the name so that the worker id fits into 128 bytes. 24 UTF-16 units take at most 72 bytes.
     const label = options.name ? `${options.name.slice(0, 24)}-` : "";
     const onWarning = guarded(options.onWarning ?? consoleWarning(group), consoleWarning(group), undefined);
     return {
@@ -99,7 +99,7 @@ function consoleWarning(group) {
         console.warn(`waystation: group ${group}: ${message}${error === undefined ? "" : `: ${detail}`}`);
     };
 }
-/** Wraps a callback of the user, so that its exception cannot leave the worker in the middle of a step. */
+/** Wraps a user's callback so that an exception becomes a warning, and does not interrupt the worker. */
 function guarded(callback, warn, otherwise) {
     return (...args) => {
         try {

@@ -4,7 +4,7 @@ export declare function isDead(error: unknown): error is Dead;
 export declare function isRetry(error: unknown): error is Retry;
 /** Reports whether `error` is a `HoldGroup` of any copy of this package. */
 export declare function isHold(error: unknown): error is HoldGroup;
-/** The global type of this name is missing in programs whose target is older than ES2022. */
+/** A copy of the global type ErrorOptions, which is missing in programs whose target is older than ES2022. */
 interface ErrorOptions {
     cause?: unknown;
 }
@@ -47,7 +47,7 @@ export declare class TimeLimitExceeded extends Error {
     readonly name = "TimeLimitExceeded";
     constructor(limitMs: number);
 }
-/** The reason of `packet.signal` when a stopping worker waits no longer. The packet is released, uncharged. */
+/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
 export declare class DrainTimedOut extends Error {
     readonly name = "DrainTimedOut";
     constructor();

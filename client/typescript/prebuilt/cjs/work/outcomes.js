@@ -88,7 +88,7 @@ class TimeLimitExceeded extends Error {
     }
 }
 exports.TimeLimitExceeded = TimeLimitExceeded;
-/** The reason of `packet.signal` when a stopping worker waits no longer. The packet is released, uncharged. */
+/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
 class DrainTimedOut extends Error {
     name = "DrainTimedOut";
     constructor() {

@@ -14,9 +14,9 @@ export declare class OutputWriter implements Output {
     private readonly givenUp;
     constructor(context: WorkContext, packet: PacketData, call: () => Call);
     write(data: Content): void;
-    /** Returns a promise that resolves once the output is stored or given up, or nothing if it is already. */
+    /** Returns a promise that resolves once all output is stored or dropped, or undefined if no output is pending. */
     flush(): Promise<void> | undefined;
     private sendAll;
-    /** The node ignores the bytes that it has, so a write is simply repeated after a temporary failure. */
+    /** Sends output, and retries after temporary failures. Retries are safe because the node ignores duplicate bytes. */
     private send;
 }

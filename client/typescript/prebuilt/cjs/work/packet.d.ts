@@ -4,17 +4,17 @@ export interface PacketData {
     readonly repo: string;
     /** The repository as the sender named it. It differs from `repo` only for an unordered packet. */
     readonly baseRepo: string;
-    /** Verified and decompressed. Packets that arrived together share memory, so copy content that you keep for long. */
+    /** The verified, decompressed content. Copy it if you keep it for long, because packets that arrived together share one buffer. */
     readonly content: Uint8Array;
     /** The packet's number within its repository, from 1. A redrive may change it. */
     readonly sequence: number;
     /** Identifies the packet through all attempts and redrives, such as `acme/api#1`. */
     readonly key: string;
-    /** Counts from 1. */
+    /** The number of this attempt, starting at 1. */
     readonly attempt: number;
     /** A fencing token: it grows with each new lease on the repository. */
     readonly leaseToken: number;
-    /** The sender's id, or "". */
+    /** The packet id that the sender set, or "". */
     readonly id: string;
     readonly kind: string;
     readonly metadata: Readonly<Record<string, string>>;
@@ -26,7 +26,7 @@ export interface PacketData {
     readonly acceptedAt: Date;
     /** The cost that the sender expected. */
     readonly cost: number;
-    /** The number of next steps that led to this packet. */
+    /** The number of `next` calls in the chain that led to this packet. */
     readonly depth: number;
     /** How many packets this one replaces, and the metadata of the oldest of them. */
     readonly superseded: number;
@@ -36,11 +36,11 @@ export interface PacketData {
     /** Every earlier attempt ended without a settlement, so the packet may have crashed its workers. */
     readonly suspect: boolean;
 }
-/** A next packet stays in its repository, so it cannot be unordered. */
+/** The options of `Packet.next`. They exclude `unordered`, because the new packet stays in the same repository. */
 export type NextOptions = Omit<PacketOptions, "unordered">;
 /** The live output of one attempt. */
 export interface Output {
-    /** Never blocks. Bytes are dropped beyond 1 MiB, after the handler has returned, and once the lease is lost. */
+    /** Appends output without blocking. Output is dropped if it exceeds 1 MiB, the handler has returned, or the lease is lost. */
     write(data: Content): void;
 }
 /** One packet, handed to a handler under a lease. */
@@ -50,9 +50,9 @@ export interface Packet extends PacketData {
     /** Aborts with a `LeaseLost`, `TimeLimitExceeded` or `DrainTimedOut`. The start of a drain does not abort it. */
     readonly signal: AbortSignal;
     readonly output: Output;
-    /** Reports what the attempt has really used of the group's budget, however the handler ends. */
+    /** Reports the attempt's actual cost to the group's budget. The cost applies even if the handler fails. */
     setCost(cost: number): void;
-    /** Adds a packet that is published to the same repository if and only if this one is settled as done: at most 16, of 1 MiB together. */
+    /** Publishes a packet to the same repository when this packet is settled as done. The limit is 16 packets and 1 MiB in total. */
     next(content: Content, options?: NextOptions): void;
 }
 /** A packet of `workBatch`. */
@@ -60,9 +60,9 @@ export interface BatchPacket extends Packet {
     /** Marks the packet as done, with an optional result. If the handler then throws, the first unmarked packet fails. */
     done(result?: unknown): void;
 }
-/** The value is the packet's result: text, bytes, nothing, or anything else as JSON. An `Error`, thrown or returned, fails the attempt. */
+/** Handles one packet and returns its result. Values other than text and bytes are stored as JSON. Throwing or returning an `Error` fails the attempt. */
 export type Handler = (packet: Packet) => unknown;
-/** Gets consecutive packets of one repository. If it returns, all are done. Its value is ignored. */
+/** Handles consecutive packets of one repository. If the handler returns normally, all packets are done. The return value is ignored. */
 export type BatchHandler = (packets: BatchPacket[]) => unknown;
 /** Gets packets of different repositories. It returns nothing, or an array with a result or an `Error` for each packet. */
 export type AcrossHandler = (packets: Packet[]) => unknown;
@@ -74,7 +74,7 @@ export interface Openable {
         close: () => Promise<void>;
     };
 }
-/** A packet's method that lets its time limit start anew, after a delay. */
+/** The key of a packet's method that restarts the time limit after a given delay. */
 export declare const RESTART_LIMIT: unique symbol;
 export interface Limited {
     [RESTART_LIMIT]?(delayMs: number): void;
@@ -82,7 +82,7 @@ export interface Limited {
 /** A packet's property, which a client with tracing sets before each handler call. */
 export declare const TRACE: unique symbol;
 export interface Traced {
-    /** The traceparent of the call's span, and the one for next packets that have none. */
+    /** `span` is the traceparent of the handler call. `next` is the default traceparent for packets from `Packet.next`. */
     [TRACE]?: {
         span: string | undefined;
         next: string;

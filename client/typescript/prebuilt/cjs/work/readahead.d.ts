@@ -5,19 +5,19 @@ import type { WorkConfig } from "./options.js";
 /**
  * Decides how many packets the worker asks for. A packet that waits here is withheld from other
  * workers, and is charged an attempt if the process is killed. So the worker holds only as many as it
- * can start within half a second, and none in advance before its first packet or around a suspect one.
+ * can start within half a second. It does not read ahead before its first packet, or while it handles suspect packets.
  */
 export declare class ReadAhead {
     private readonly config;
     private readonly ledger;
     /** Leases were returned, and no handler has finished since. */
     stalled: boolean;
-    /** The latest packet was suspect. Others that were lost together with it may follow. */
+    /** Whether the latest packet was suspect. If so, more suspect packets from the same crash may follow. */
     afterSuspect: boolean;
     readonly distance: LeaderDistance;
     /** The moving average of the handler's time; undefined until a handler has returned. */
     private msPerPacket;
-    /** The limit of a slow start, which doubles each time that many packets have succeeded. */
+    /** The packet limit during a slow start. It doubles whenever the number of new successes reaches the limit. */
     private ramp;
     private rampSuccesses;
     /** The packets that were held when the slow start began. They do not count against its limit. */
@@ -32,8 +32,8 @@ export declare class ReadAhead {
 }
 /**
  * Estimates how long a delivery was in transit, from its grant time by the node's clock. The offset
- * between the clocks is taken as 0 until a message shows otherwise. An offset that is too small only
- * costs a renewal, so each renewal replaces it with one that cannot be too large.
+ * between the two clocks starts at 0, and each renewal sets it to a lower bound. A lower bound is safe,
+ * because an offset that is too small only causes an unnecessary renewal.
  */
 export declare class NodeClock {
     private behindMs;

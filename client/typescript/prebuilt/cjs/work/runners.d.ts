@@ -3,7 +3,7 @@ import type { BatchHandler, Handler } from "./packet.js";
 /** Runs the handler of `work`. */
 export declare function singleRunner(handler: Handler): Runner;
 /**
- * Runs the handler of `workBatch`. A `Dead` before any packet is marked as done does not identify the
- * packet at fault, so the handler gets the first half of the batch, and so on.
+ * Runs the handler of `workBatch`. If the handler throws `Dead` before marking any packet as done, the faulty packet
+ * is unknown. The batch is then halved repeatedly to find that packet.
  */
 export declare function batchRunner(handler: BatchHandler): Runner;

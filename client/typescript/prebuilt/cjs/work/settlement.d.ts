@@ -1,11 +1,11 @@
 import type { Delivery } from "./delivery.js";
 import { type Settlement } from "./messages.js";
-/** Settles a packet as done. If its result cannot be stored it is dead, because another attempt would end the same way. */
+/** Settles a packet as done. If the result cannot be stored, the packet becomes a dead letter, because a retry would fail the same way. */
 export declare function doneSettlement(packet: Delivery): Settlement;
 export declare function failedSettlement(packet: Delivery, error: unknown): Settlement;
-/** Returns the packet and the later ones of its lease, uncharged. */
+/** Builds a settlement that releases this packet and the later packets of its lease, without counting an attempt. */
 export declare function releaseSettlement(packet: Delivery, started: boolean): Settlement;
-/** Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
+/** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 export declare function encodeResult(value: unknown): Uint8Array | undefined;
-/** Cuts an error's text to the node's limit, between two characters. */
+/** Truncates an error's text to the node's limit, without splitting a character. */
 export declare function excerpt(text: string): string;

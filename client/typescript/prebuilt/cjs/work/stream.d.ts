@@ -3,17 +3,17 @@ export interface StreamListener {
     /** A node has answered on an earlier stream. */
     readonly everServed: boolean;
     onResponse(payload: Uint8Array): void;
-    /** The stream has become idle, or is over. */
+    /** Called when the stream becomes idle or ends. */
     wake(): void;
 }
-/** One work stream: a long response with the node's messages, and one short request for each of the worker's. */
+/** One work stream. The node's messages arrive in one long response. The worker sends each of its messages as a separate request. */
 export declare class WorkStream {
     private readonly connection;
     readonly address: string;
     private readonly listener;
-    /** The stream can take the next message. */
+    /** Whether the stream is ready to send the next message. */
     idle: boolean;
-    /** Why the stream is over; undefined while it lasts. */
+    /** The reason why the stream has ended, or undefined while it is open. */
     failure: Error | undefined;
     private path;
     private closing;
@@ -21,7 +21,7 @@ export declare class WorkStream {
     private cancelDeadline;
     constructor(connection: Connection, address: string, group: string, open: Uint8Array, listener: StreamListener);
     send(message: Uint8Array): void;
-    /** Says that no message follows. The node then takes back the unstarted packets, uncharged, and ends the stream. */
+    /** Tells the node that no more messages follow. The node then takes back the unstarted packets without counting an attempt, and ends the stream. */
     halfClose(): void;
     /** Breaks the connection. The worker keeps its leases, and its next stream takes them over. */
     break(why: string): void;

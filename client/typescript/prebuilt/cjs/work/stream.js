@@ -6,22 +6,22 @@ const timing_js_1 = require("../timing.js");
 const reader_js_1 = require("../wire/reader.js");
 const refusal_js_1 = require("../wire/refusal.js");
 const messages_js_1 = require("./messages.js");
-/** The node sends a frame at least every 5 s. */
+/** The timeout for a silent stream. A healthy node sends a frame at least every 5 s. */
 const SILENCE_MS = 12_000;
 /** How long to wait for the last frame of a stream that is ending. */
 const LAST_FRAME_MS = 1000;
-/** How long the first packets wait for the first pulse, before which the node cannot tell that the process is frozen. */
+/** How long the first packets wait for the first pulse. Until that pulse arrives, the node cannot detect a frozen worker. */
 const FIRST_PULSE_MS = 1000;
 const FRAME_RESPONSE = 0;
 const FRAME_END = 1;
-/** One work stream: a long response with the node's messages, and one short request for each of the worker's. */
+/** One work stream. The node's messages arrive in one long response. The worker sends each of its messages as a separate request. */
 class WorkStream {
     connection;
     address;
     listener;
-    /** The stream can take the next message. */
+    /** Whether the stream is ready to send the next message. */
     idle = false;
-    /** Why the stream is over; undefined while it lasts. */
+    /** The reason why the stream has ended, or undefined while it is open. */
     failure;
     path = "";
     closing = false;
@@ -40,7 +40,7 @@ class WorkStream {
             this.listener.wake();
         });
     }
-    /** Says that no message follows. The node then takes back the unstarted packets, uncharged, and ends the stream. */
+    /** Tells the node that no more messages follow. The node then takes back the unstarted packets without counting an attempt, and ends the stream. */
     halfClose() {
         this.closing = true;
         this.endIn(2 * LAST_FRAME_MS, "does not end the stream");

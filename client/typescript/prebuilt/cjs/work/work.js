@@ -1,7 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Workers = void 0;
-// The three ways to work, and what surrounds a worker: warm-up, the abort signal, and the signals of the process.
+// Implements `work`, `workBatch` and `workAcross`, including the warm-up, the abort signal and the process signals.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
@@ -79,7 +79,7 @@ class Workers {
     }
 }
 exports.Workers = Workers;
-/** Resolves when the worker is warm, or is stopped meanwhile. */
+/** Resolves when the warm-up has finished, or earlier if the worker is stopped. */
 function warmUp(draining, ready, own) {
     return new Promise((resolve, reject) => {
         (0, timing_js_1.onAbort)([draining], resolve);

@@ -3,10 +3,10 @@ import { type DispatcherHost, type Runner } from "./dispatcher.js";
 /**
  * One call of `work`. `run` opens one stream after another. Responses go into the ledger, and the
  * dispatcher starts handlers and records their settlements there. Every event ends with `wake`, which
- * schedules one turn behind the pending IO. A turn sends all that is new in one request, unless one is
+ * schedules one `turn` after the pending IO. A turn sends all pending messages in one request, unless a request is
  * in flight; so requests grow with the load. No packet has a timer: one tick checks all deadlines.
  *
- * Deadlines that blame the node are counted in ticks, not read from the clock. After a handler has
+ * Timeouts for the node are counted in ticks, not read from the clock. After a handler has
  * blocked the event loop, timers fire before the socket is read, and the clock would show a silent node.
  */
 export declare class Worker implements DispatcherHost {
@@ -28,24 +28,24 @@ export declare class Worker implements DispatcherHost {
     private drainDeadline;
     private settleWaitMs;
     private turnScheduled;
-    /** When handlers began to run since the last turn; 0 if none has. */
+    /** When the first handler of the current time slice started, or 0 if no handler has started. */
     private sliceStart;
     private flushWaitMs;
-    /** What `run` waits for. */
+    /** The condition that `run` is waiting for. */
     private waiter;
     constructor(context: WorkContext, runner: Runner);
     /** Aborts when the drain begins. */
     get draining(): AbortSignal;
-    /** Works until the drain is complete, or the node refuses the worker for good. */
+    /** Works until the drain is complete, or the node refuses the worker permanently. */
     run(): Promise<void>;
-    /** Starts no more handlers, and gives the running ones `timeoutMs`. */
+    /** Stops starting handlers, and lets the running handlers continue for up to `timeoutMs`. */
     drain(timeoutMs?: number): void;
     private serveStreams;
     /** Serves one stream. It returns if the worker has closed the stream, and throws if the stream broke. */
     private serve;
     private openStream;
     private waitToReconnect;
-    /** Resolves in the first turn in which the condition holds. */
+    /** Resolves once the condition is true. Each call of `turn` checks the condition. */
     private until;
     private get allSettled();
     private get finished();
@@ -59,7 +59,7 @@ export declare class Worker implements DispatcherHost {
     hasTime(now: number): boolean;
     wake(): void;
     private readonly turn;
-    /** Sends all that is new in one request, and reports whether there was anything. */
+    /** Sends all pending messages in one request, and reports whether there were any. */
     private send;
     private writeSettlements;
     private writeDrain;

@@ -11,30 +11,30 @@ const readahead_js_1 = require("./readahead.js");
 const stream_js_1 = require("./stream.js");
 /** The period of the worker's only timer. */
 const TICK_MS = 100;
-/** Handlers that never yield get the event loop for this long at a time. */
+/** The time slice: how long synchronous handlers may run in a row before the worker yields to the event loop. */
 const SLICE_MS = 2;
-/** After a slice of this length, the next handler waits until the node has taken what is new. */
+/** If handlers have blocked the event loop for this long, the worker sends its pending messages before it starts another handler. */
 const LONG_SLICE_MS = 50;
-/** The limit of that wait. */
+/** The longest time that a handler waits for pending messages to be sent. */
 const FLUSH_WAIT_MS = 300;
 /** The node lists a worker as unhealthy after three missed heartbeats. */
 const HEARTBEAT_MS = 10_000;
-/** A drain waits for the answers to settlements until its timeout, and at least this long after the last handler. */
+/** The minimum time that a drain waits for answers to settlements after the last handler has returned. */
 const SETTLE_WAIT_MS = 5000;
-/** A restart takes less than a second, and the leases wait for the new stream. */
+/** The longest delay before a reconnect. It is short because a node restarts in less than a second. */
 const MAX_RECONNECT_MS = 400;
 /** The size at which a request is full. Its last settlement may exceed it. */
 const MAX_REQUEST_BYTES = 1 << 20;
 const OUTCOME_NAMES = { [messages_js_1.Outcome.Done]: "done", [messages_js_1.Outcome.Retry]: "retry", [messages_js_1.Outcome.Dead]: "dead" };
-/** Runs a task once the event loop has had a turn. A promise would not do: it runs before any IO. */
+/** Runs a task after the event loop has processed pending IO. A promise callback cannot be used, because it runs before any IO. */
 const afterIO = globalThis.setImmediate ?? ((task) => setTimeout(task, 0));
 /**
  * One call of `work`. `run` opens one stream after another. Responses go into the ledger, and the
  * dispatcher starts handlers and records their settlements there. Every event ends with `wake`, which
- * schedules one turn behind the pending IO. A turn sends all that is new in one request, unless one is
+ * schedules one `turn` after the pending IO. A turn sends all pending messages in one request, unless a request is
  * in flight; so requests grow with the load. No packet has a timer: one tick checks all deadlines.
  *
- * Deadlines that blame the node are counted in ticks, not read from the clock. After a handler has
+ * Timeouts for the node are counted in ticks, not read from the clock. After a handler has
  * blocked the event loop, timers fire before the socket is read, and the clock would show a silent node.
  */
 class Worker {
@@ -48,7 +48,7 @@ class Worker {
     clock = new readahead_js_1.NodeClock();
     writer = new messages_js_1.WorkRequestWriter();
     stream;
-    // What the node knows on the current stream.
+    // The state of the current stream, as the node knows it.
     ready = false;
     credit = 0;
     drainSent = false;
@@ -59,10 +59,10 @@ class Worker {
     drainDeadline = Infinity;
     settleWaitMs = SETTLE_WAIT_MS;
     turnScheduled = false;
-    /** When handlers began to run since the last turn; 0 if none has. */
+    /** When the first handler of the current time slice started, or 0 if no handler has started. */
     sliceStart = 0;
     flushWaitMs = 0;
-    /** What `run` waits for. */
+    /** The condition that `run` is waiting for. */
     waiter;
     constructor(context, runner) {
         this.context = context;
@@ -73,7 +73,7 @@ class Worker {
     get draining() {
         return this.drainStart.signal;
     }
-    /** Works until the drain is complete, or the node refuses the worker for good. */
+    /** Works until the drain is complete, or the node refuses the worker permanently. */
     async run() {
         const ticker = setInterval(() => this.tick(), TICK_MS);
         try {
@@ -89,7 +89,7 @@ class Worker {
             clearInterval(ticker);
         }
     }
-    /** Starts no more handlers, and gives the running ones `timeoutMs`. */
+    /** Stops starting handlers, and lets the running handlers continue for up to `timeoutMs`. */
     drain(timeoutMs = this.config.drainTimeoutMs) {
         this.drainDeadline = Math.min(this.drainDeadline, performance.now() + timeoutMs);
         this.dispatcher.draining = true;
@@ -105,7 +105,7 @@ class Worker {
         });
         await connection.nodes.measure();
         for (let failures = 0;;) {
-            // The protocol has no credit of 0, so a worker with an open breaker has no stream.
+            // Do not open a stream while the circuit breaker is open, because the protocol cannot request zero packets.
             await this.until(() => this.finished || !this.allSettled || this.pausedFor() === 0);
             if (this.finished)
                 break;
@@ -117,12 +117,12 @@ class Worker {
                 if (!(error instanceof errors_js_1.WaystationError))
                     throw error;
                 failures = this.ready ? 1 : failures + 1;
-                // An error with a cause is about this node, such as its certificate. Another node may be better.
+                // An error with a `cause`, such as a bad certificate, may affect only this node. It is fatal only after all nodes were tried.
                 if (isFatal(error, this.ready) && (error.cause === undefined || failures >= connection.addresses.length))
                     throw error;
                 lastError = error;
                 connection.failed(address);
-                // A restart or a failover is routine. A longer outage is reported, at growing intervals.
+                // Do not warn about short outages, such as a restart. Warn after 8, 16, 32, … failures.
                 if (failures >= 8 && Number.isInteger(Math.log2(failures)))
                     this.config.onWarning("no node serves the worker", error);
                 await this.waitToReconnect((0, timing_js_1.backoffMs)(failures, error.retryAfterMs, MAX_RECONNECT_MS));
@@ -146,7 +146,7 @@ class Worker {
             await this.until(() => stream.failure !== undefined || this.outOfTime || (this.drainSent && stream.idle && isDrained()) || shouldLeave());
             if (stream.failure !== undefined)
                 throw stream.failure;
-            // If another node is better, or the breaker's rest has ended while handlers still run, the next stream takes over the leases.
+            // Unless the stream is fully drained, keep the leases for the next stream. This happens when changing nodes, or when the breaker's pause ends.
             if (!this.drainSent || !this.allSettled || !stream.idle)
                 return;
             for (const lane of this.ledger.lanes.values())
@@ -179,7 +179,7 @@ class Worker {
         await this.until(() => due || this.finished);
         clearTimeout(timer);
     }
-    /** Resolves in the first turn in which the condition holds. */
+    /** Resolves once the condition is true. Each call of `turn` checks the condition. */
     until(condition) {
         this.wake();
         return new Promise((resolve) => (this.waiter = { condition, resolve }));
@@ -204,12 +204,12 @@ class Worker {
         const wallClock = Date.now();
         this.everServed = true;
         this.ready ||= response.ready;
-        this.context.connection.discover(); // so that a worker with one address can fail over
+        this.context.connection.discover(); // find the other nodes, so that a worker with one address can fail over
         if (response.ready || response.deliveries.length > 0 || response.settlements.length > 0)
             this.emptyMs = -TICK_MS;
         dispatcher.canReturn ||= response.returnable;
         dispatcher.unconfirmedReturns = Math.max(dispatcher.unconfirmedReturns - response.returned, 0);
-        // In a `for` loop, the engine would compile all per-packet code into this method, and again at each rare branch.
+        // `forEach` is used for speed. With a `for` loop, the engine would inline the per-packet code here, and recompile it at each rare branch.
         response.settlements.forEach((result) => this.onSettled(result, now));
         for (const result of response.renewals)
             this.onRenewed(result, now, wallClock);
@@ -250,7 +250,7 @@ class Worker {
         const { dispatcher, config } = this;
         const now = performance.now();
         this.flushWaitMs -= TICK_MS;
-        // The node may still count such a lease as held. A new stream gets it redelivered.
+        // Reconnect after giving up a lease. If the node still considers the lease valid, it redelivers the packets on the new stream.
         if (this.ledger.age(TICK_MS))
             this.stream?.break("does not confirm the renewals");
         if (this.context.connection.addresses.length > 1 && this.ledger.renewalOverdue()) {
@@ -298,7 +298,7 @@ class Worker {
             this.waiter = undefined;
         }
     };
-    /** Sends all that is new in one request, and reports whether there was anything. */
+    /** Sends all pending messages in one request, and reports whether there were any. */
     send(stream, now) {
         const { dispatcher, writer } = this;
         this.writeSettlements(now);

@@ -164,17 +164,17 @@ export class Admin {
         return invoke(this.#send, shapes, route, [], request, options);
     }
     /**
-     * SearchRepositories finds repositories by name, or by the id of a packet, in the order of their names. It
-     * includes those without stored packets. Each call is one bounded step, and may return a cursor without
-     * matches.
+     * SearchRepositories finds repositories by name or by packet id, including repositories without stored
+     * packets. Matches are sorted by name. Each call does a limited amount of work, so it may return a cursor
+     * but no matches.
      */
     searchRepositories(request = {}, options) {
         const route = { method: "GET", path: "/v1/search/repos", fixed: "", query: ["prefix", "contains", "packet_id", "limit", "cursor"], request: "SearchRepositoriesRequest", answer: "SearchRepositoriesResponse", idempotent: true, lasts: false };
         return invoke(this.#send, shapes, route, [], request, options);
     }
     /**
-     * SearchPackets finds a text in one repository's stored packets, including its dead letters, lowest
-     * sequence first. Each call is one bounded step, and may return a cursor without matches.
+     * SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence first.
+     * Each call does a limited amount of work, so it may return a cursor but no matches.
      */
     searchPackets(request = {}, options) {
         const route = { method: "GET", path: "/v1/search/packets", fixed: "", query: ["repo", "text", "limit", "cursor"], request: "SearchPacketsRequest", answer: "SearchPacketsResponse", idempotent: true, lasts: false };
@@ -205,8 +205,8 @@ export class Admin {
         return invoke(this.#send, shapes, route, [group], request, options);
     }
     /**
-     * CountDeadLetters counts a group's dead letters by reason and error. Each call is one bounded step:
-     * repeat it with the cursor, and add up the answers.
+     * CountDeadLetters counts a group's dead letters by reason and error. Each call examines a limited number
+     * of them. Repeat the call with the cursor, and add up the counts.
      */
     countDeadLetters(group, request = {}, options) {
         const route = { method: "GET", path: "/v1/groups/{group}/dead/count", fixed: "", query: ["repo", "reason", "error_group", "error_text", "since", "until", "cursor"], request: "CountDeadLettersRequest", answer: "CountDeadLettersResponse", idempotent: true, lasts: false };
@@ -259,8 +259,8 @@ export class Admin {
         return invoke(this.#send, shapes, route, [group], {}, options);
     }
     /**
-     * ListGroups returns all groups, sorted by name. With by, contains, limit or offset it returns one page of
-     * them, with their counts and flow, which may be a few seconds old.
+     * ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it
+     * returns one page. A page includes each group's counts and flow, which may be a few seconds old.
      */
     listGroups(request = {}, options) {
         const route = { method: "GET", path: "/v1/groups", fixed: "", query: ["counts", "by", "contains", "limit", "offset"], request: "ListGroupsRequest", answer: "ListGroupsResponse", idempotent: true, lasts: false };
@@ -301,16 +301,16 @@ export class Admin {
         return invoke(this.#send, shapes, route, [], request, options);
     }
     /**
-     * ListStuckRepositories returns a group's repositories that do not move by themselves, and why. It reads
-     * indexes, so its cost does not depend on the number of repositories.
+     * ListStuckRepositories returns the repositories in which a group makes no progress without intervention,
+     * and the causes. It reads indexes, so its cost does not depend on the number of repositories.
      */
     listStuckRepositories(group, request = {}, options) {
         const route = { method: "GET", path: "/v1/groups/{group}/stuck", fixed: "", query: ["limit"], request: "ListStuckRepositoriesRequest", answer: "ListStuckRepositoriesResponse", idempotent: true, lasts: false };
         return invoke(this.#send, shapes, route, [group], request, options);
     }
     /**
-     * CancelPacket withdraws a packet from all groups that have not settled it, or from one. A lease on it
-     * ends.
+     * CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their
+     * leases on the packet end.
      */
     cancelPacket(repo, packet, request = {}, options) {
         const route = { method: "DELETE", path: "/v1/repos/{repo}/packets/{packet}", fixed: "", query: ["group"], request: "CancelPacketRequest", answer: "CancelPacketResponse", idempotent: false, lasts: false };
@@ -399,17 +399,17 @@ export class Admin {
         return invoke(this.#send, shapes, route, [], request, options);
     }
     /**
-     * ListFindings returns what needs attention, worst first. A key of the whole cluster gets the findings of
-     * the nodes and of all namespaces, and a namespace's key those that concern its namespace. The call also
-     * succeeds while nodes are away, and then says what is unknown.
+     * ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the
+     * nodes and of all namespaces. A namespace's key gets only the findings that concern its namespace. If
+     * nodes are unreachable, the call still succeeds, and lists the checks that it could not make.
      */
     listFindings(request = {}, options) {
         const route = { method: "GET", path: "/v1/findings", fixed: "", query: ["limit"], request: "ListFindingsRequest", answer: "ListFindingsResponse", idempotent: true, lasts: false };
         return invoke(this.#send, shapes, route, [], request, options);
     }
     /**
-     * GetFigures returns the traffic and the latencies of the last hour: those of the cluster, or for a
-     * namespace's key those of its namespace.
+     * GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only the
+     * figures of its namespace.
      */
     getFigures(request = {}, options) {
         const route = { method: "GET", path: "/v1/figures", fixed: "", query: ["since"], request: "GetFiguresRequest", answer: "GetFiguresResponse", idempotent: true, lasts: false };
@@ -434,8 +434,8 @@ export class Admin {
         return invoke(this.#send, shapes, route, [node], {}, options);
     }
     /**
-     * PreferZones sets the zones in which the leaders should stand. It returns once the setting is recorded,
-     * before the leaders have moved. DescribeCluster shows the setting.
+     * PreferZones sets the preferred zones for the leaders. It returns once the setting is recorded, before
+     * the leaders have moved. DescribeCluster shows the setting.
      */
     preferZones(request = {}, options) {
         const route = { method: "POST", path: "/v1/zones/prefer", fixed: "", query: [], request: "PreferZonesRequest", answer: "PreferZonesResponse", idempotent: false, lasts: false };
@@ -477,7 +477,7 @@ export class Admin {
         const route = { method: "GET", path: "/v1/keys", fixed: "", query: ["cluster", "limit", "cursor", "prefix"], request: "ListKeysRequest", answer: "ListKeysResponse", idempotent: true, lasts: false };
         return invoke(this.#send, shapes, route, [], request, options);
     }
-    /** ListAudit lists who changed what, by default oldest first. */
+    /** ListAudit lists the audit records, by default oldest first. */
     listAudit(request = {}, options) {
         const route = { method: "GET", path: "/v1/audit", fixed: "", query: ["since", "until", "key_name", "all", "limit", "cursor", "newest_first"], request: "ListAuditRequest", answer: "ListAuditResponse", idempotent: true, lasts: false };
         return invoke(this.#send, shapes, route, [], request, options);

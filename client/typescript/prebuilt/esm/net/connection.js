@@ -10,12 +10,12 @@ const MAX_ADDRESSES = 64;
 export const SILENCE_MS = 10_000;
 const MAX_ANSWER = 256 << 20;
 const PROBE = { method: "GET", path: "/readyz", accept: 503, silenceMs: 3000, background: true };
-/** The client's way to its cluster: requests to a chosen node, and calls that continue at another node if one fails. */
+/** The client's connection to its cluster. It sends requests to a chosen node, and can retry them at other nodes. */
 export class Connection {
     settings;
     platform;
     timeoutMs;
-    /** The given addresses, and after them the nodes that were discovered. */
+    /** The configured addresses, followed by the discovered addresses. */
     addresses;
     nodes;
     transport;
@@ -37,7 +37,7 @@ export class Connection {
     get pulses() {
         return this.transport.pulses;
     }
-    /** The node to use, until it is reported as failed or a nearer one answers. Await `nodes.measure` first. */
+    /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
     get address() {
         return this.nodes.pick(this.current % this.addresses.length);
     }
@@ -54,11 +54,11 @@ export class Connection {
             return status === PROBE.accept ? "unready" : "serving";
         }
         catch (error) {
-            // A proxy may refuse the route, which is an answer too.
+            // An HTTP refusal still counts as serving, because a proxy may block only the probe's route.
             return error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
         }
     }
-    /** Adds a node that has identified itself as a member of the cluster. The oldest discovered one makes room. */
+    /** Adds the address of a confirmed cluster member. If the list is full, the oldest discovered address is removed. */
     add(address) {
         if (this.addresses.includes(address))
             return;
@@ -66,7 +66,7 @@ export class Connection {
         if (this.addresses.push(address) > given + MAX_ADDRESSES)
             this.addresses.splice(given, 1);
     }
-    /** Completes an address that the node at `from` has advertised, unless it is of no use to this client. */
+    /** Returns the full form of an address that the node at `from` has advertised, or undefined if this client cannot use the address. */
     advertised(host, from) {
         try {
             const address = this.settings.origin(`${new URL(from).protocol}//${host}`);
@@ -74,7 +74,7 @@ export class Connection {
             return unspecified || (isLoopback(address) && !isLoopback(from)) ? undefined : address;
         }
         catch {
-            return undefined; // it has no host, or would expose the key
+            return undefined; // the address is invalid, or using it would send the key without TLS
         }
     }
     /** Adds the cluster's other nodes in the background, unless that was done recently. */
@@ -96,7 +96,7 @@ export class Connection {
     }
     /**
      * Sends a request once, and resolves when the headers of a successful answer have arrived. The caller must read the
-     * body. This and the reading throw a WaystationError, or the reason of the request's signal.
+     * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
      */
     async stream(address, request) {
         const { method, path, body, signal, silenceMs = SILENCE_MS } = request;
@@ -193,8 +193,8 @@ export class Connection {
         return parseJson(await this.send(address, request));
     }
     /**
-     * Runs attempt with one node after another, until it succeeds, fails for good, or the time is up. After an unknown
-     * outcome it is run again only if it is repeatable.
+     * Calls `attempt` with one node after another, until it succeeds, fails permanently or times out. After an unknown
+     * outcome, `attempt` is called again only if `options.repeatable` is true.
      */
     async retry(options, attempt) {
         const deadline = performance.now() + (options.timeoutMs ?? this.timeoutMs);
@@ -210,7 +210,7 @@ export class Connection {
             catch (error) {
                 if (!(error instanceof WaystationError) || options.signal?.aborted)
                     throw error;
-                const ofNode = error.cause !== undefined; // another node may have a better certificate or port
+                const ofNode = error.cause !== undefined; // a network error, such as a bad certificate, may affect only this node
                 if (ofNode || error.code === "UNAVAILABLE" || error.code === "UNKNOWN")
                     this.failed(address);
                 if (!error.retriable && !(ofNode && failures < this.addresses.length))
@@ -228,16 +228,16 @@ export class Connection {
     json(request, options = {}) {
         const { signal = request.signal, repeatable = request.method === "GET" } = options;
         return this.retry({ ...options, signal, repeatable }, (address, leftMs) => {
-            // A request that cannot be repeated gains nothing from leaving a slow node early.
+            // A request that cannot be retried at another node waits for the whole remaining time.
             const silenceMs = request.silenceMs ?? Math.min(leftMs, repeatable ? SILENCE_MS : Infinity);
             return this.jsonAt(address, { ...request, signal, silenceMs });
         });
     }
-    /** How much longer than on a local network a request of this size may take. TCP carries 16 KiB in each round trip if 1 % is lost. */
+    /** Returns the extra time to allow for sending to a distant node. It assumes 16 KiB per round trip, which TCP achieves at 1 % loss. */
     transitMs(address, bytes) {
         return (4 + bytes / (16 << 10)) * this.nodes.at(address).roundTripMs;
     }
-    /** How long a node may take for a worker's request. A healthy one answers at once, but a slow link needs time for a large body. */
+    /** Returns the timeout for a worker's request. It grows with the size of the body, because the link may be slow. */
     answerLimitMs(address, bytes) {
         return (this.addresses.length > 1 ? 2000 : 10_000) + bytes / 100 + this.transitMs(address, 0);
     }

@@ -16,7 +16,7 @@ function printExitWarnings() {
     for (const message of exitWarnings)
         writeSync(2, `${message()}\n`);
 }
-/** The platform of Node.js. Its HTTP client is faster than its fetch, and takes certificates. */
+/** The platform for Node.js. It uses node:http, which is faster than fetch and accepts custom certificates. */
 export const nodePlatform = {
     env: process.env,
     processName: () => `${hostname().replace(/[^!-~]/g, "?").slice(0, 64)}-${process.pid}`,
@@ -26,7 +26,7 @@ export const nodePlatform = {
     },
     zstd: zstdCompressSync && zstdDecompressSync && {
         compress: (content) => zstdCompressSync(content),
-        // Each result keeps a whole chunk alive, so small frames get small chunks.
+        // Small frames get a small `chunkSize`, because each result keeps its whole chunk in memory.
         decompress: (content, maxBytes) => decodeFrames(content, maxBytes, (frame, maxOutputLength) => zstdDecompressSync(frame, { maxOutputLength, chunkSize: Math.min(8 * frame.length, zlib.constants.Z_DEFAULT_CHUNK) })),
     },
     isolate,
@@ -45,7 +45,7 @@ export const nodePlatform = {
     },
 };
 // An idle connection does not keep the process alive. It is closed long before a node or a proxy would close it, because
-// a request that meets their close has an unknown outcome.
+// a request that is sent just as the peer closes the connection has an unknown outcome.
 const POOL = { keepAlive: true, timeout: 4000, noDelay: true };
 class NodeTransport {
     plain = new http.Agent(POOL);
@@ -92,7 +92,7 @@ class NodeTransport {
             }));
         });
         request.end(body);
-        // With an error, destroy would throw it at a socket without a listener if the response has just ended.
+        // `destroy` gets no error argument. If the response has just ended, the socket has no listener, and that error would be uncaught.
         return { response, mayHaveArrived: () => connected, abort: () => request.destroy() };
     }
     close() {

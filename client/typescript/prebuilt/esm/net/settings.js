@@ -1,15 +1,15 @@
-// Where the nodes are, and how the client identifies itself. The variables are those of the command line.
+// The settings for addresses, key, TLS and namespace. The client reads the same environment variables as the command line.
 import { checkOptions, checkText } from "../check.js";
 import { invalid, messageOf } from "../errors.js";
 const TLS_OPTIONS = new Set(["ca", "caFile", "cert", "certFile", "key", "keyFile"]);
 const KEY_FILE_TTL_MS = 1000;
 export class Settings {
     platform;
-    /** The given nodes, each like `http://127.0.0.1:7401`. */
+    /** The configured addresses, in the form `http://127.0.0.1:7401`. */
     addresses;
     namespace;
     certificates;
-    /** Undefined lets each address decide. */
+    /** Whether to use TLS. If undefined, this is decided separately for each address. */
     tls;
     keyFile;
     key;
@@ -37,7 +37,7 @@ export class Settings {
         if (this.addresses.length === 0)
             throw invalid("address", "is empty: name a node's HTTP port, such as 127.0.0.1:7401");
     }
-    /** Completes an address with its scheme and port. A key leaves the machine without TLS only if the user has said so. */
+    /** Adds the scheme and port to an address. Sending a key to another host requires TLS, unless `tls` is false. */
     origin(address) {
         const [, scheme, host] = /^(?:(https?):\/\/)?([^/?#@\s]+)\/?$/i.exec(address) ?? [];
         if (host === undefined || !URL.canParse(`http://${host}`)) {
@@ -76,7 +76,7 @@ export class Settings {
             bytes = this.platform.readFile(path);
         }
         catch (error) {
-            // The message of a system error has the path, which may be a key that was passed in the wrong option.
+            // Show only the error code. The full message contains the path, which may be a key that was passed in the wrong option.
             throw invalid("keyFile", `cannot be read (${error.code ?? messageOf(error)}): name a file that this user may read`);
         }
         const text = new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes); // PowerShell writes UTF-16

@@ -1,17 +1,17 @@
 import { messageOf, WaystationError } from "../errors.js";
-/** A packet of a batch has failed. It has the code of its `cause`, and is the packet at the index `receipts.length`. */
+/** A packet of a batch has failed. The packet's index is `receipts.length`. The error code is copied from `cause`. */
 export class BatchError extends WaystationError {
     receipts;
     name = "BatchError";
-    /** @param receipts Those of the packets before the failed one. */
+    /** @param receipts The receipts of the packets before the failed packet. */
     constructor(cause, receipts) {
         super(cause.code, `packet ${receipts.length} of the batch: ${messageOf(cause)}`, { retryAfterMs: cause.retryAfterMs, cause });
         this.receipts = receipts;
     }
 }
 /**
- * Publishes packets of one repository. A failure withdraws the later packets at once. Those in flight cannot be accepted,
- * because their positions follow a hole.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
+ * that were already sent, because it accepts positions only without gaps.
  */
 export function publishBatch(publisher, packets, options) {
     return new Promise((resolve, reject) => {
@@ -25,7 +25,7 @@ export function publishBatch(publisher, packets, options) {
             if (!failure)
                 resolve(receipts);
             else if (!(failure.error instanceof WaystationError))
-                reject(failure.error); // the reason of the signal
+                reject(failure.error); // an abort signal's reason is passed on unchanged
             else
                 reject(new BatchError(failure.error, receipts.slice(0, failure.index)));
         };

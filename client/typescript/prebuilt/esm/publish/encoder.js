@@ -3,7 +3,7 @@ import { invalid } from "../errors.js";
 import { randomName, toBytes } from "../wire/bytes.js";
 import { checkContent, checkRepo, writePacket } from "../wire/packet.js";
 import { Writer } from "../wire/writer.js";
-/** Small packets share a buffer of this size, because allocating one costs more than encoding a packet. */
+/** Small packets share a buffer of this size, because allocating a buffer is slower than encoding a packet. */
 const SLAB = 64 << 10;
 const MIN_COMPRESSED = 1024;
 const NOT_ASCII = /[^ -~]/;
@@ -19,11 +19,11 @@ export class Encoder {
     encode(repo, content, options) {
         checkRepo(repo, options.unordered);
         checkContent(content);
-        // An unordered packet has no position, so only an id makes its resend safe.
+        // An unordered packet has no position, so the node needs an id to recognize a resend.
         if (options.unordered && !options.id && !options.idByContent)
             options = { ...options, id: randomName() };
         const send = this.tracing?.send(repo, content, options);
-        // The node stores all spellings of a name in one repository, but counts the positions of each one separately.
+        // Normalize the name, because the node stores all Unicode spellings in one repository but counts their positions separately.
         if (NOT_ASCII.test(repo))
             repo = repo.normalize("NFC");
         try {
@@ -37,11 +37,11 @@ export class Encoder {
     }
     compressAndWrite(repo, content, options) {
         const { encoding } = this.compression;
-        // With idByContent, all senders must get the same id, whatever their compression.
+        // Content with idByContent is not compressed, so that its id does not depend on the sender's compression setting.
         if (!encoding || content.length < MIN_COMPRESSED || options.idByContent || (options.contentEncoding ?? "identity") !== "identity") {
             return this.write(repo, content, options);
         }
-        this.write(repo, "", options); // refuses an invalid option within the call, even if the codec is asynchronous
+        this.write(repo, "", options); // a trial write, so that an invalid option throws now and not after asynchronous compression
         const plain = typeof content === "string" ? toBytes(content) : new Uint8Array(content);
         if (plain.length > MAX_DECODED)
             throw invalid("content", `${plain.length} bytes, but workers decompress at most ${MAX_DECODED}`);
@@ -62,7 +62,7 @@ export class Encoder {
         }
         finally {
             if (writer === this.slab && writer.buffer !== buffer)
-                this.slab = new Writer(0); // the guess was too low: do not keep growing
+                this.slab = new Writer(0); // drop a shared buffer that has grown, to limit its size
         }
     }
 }

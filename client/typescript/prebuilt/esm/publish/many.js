@@ -1,11 +1,11 @@
 import { messageOf, WaystationError } from "../errors.js";
-/** Packets of `publishMany` have failed. It has the code of the first one's error, which is also its `cause`. */
+/** Packets of `publishMany` have failed. `cause` and `code` come from the first failed packet. */
 export class UnsentError extends WaystationError {
     failures;
     taken;
     name = "UnsentError";
     /**
-     * @param failures In the order of their indexes.
+     * @param failures The failed packets, sorted by index.
      * @param taken How many packets were read from the source. Those that are not among the failures are stored.
      */
     constructor(failures, taken) {
@@ -16,11 +16,11 @@ export class UnsentError extends WaystationError {
         this.taken = taken;
     }
 }
-/** Publishes what a source yields, as the window has room. All packets share two callbacks, which is cheaper than their promises. */
+/** Publishes a source's packets, and pauses while the window is full. It uses two shared callbacks, which is cheaper than a promise per packet. */
 export async function publishMany(publisher, window, source, encode, options) {
     const { signal, onReceipt } = options;
     const failures = [];
-    let thrown; // by the source, or by onReceipt
+    let thrown; // an exception from the source or from onReceipt
     let taken = 0;
     let ended = 0;
     let allEnded;
@@ -34,7 +34,7 @@ export async function publishMany(publisher, window, source, encode, options) {
         record(error, index);
         if (withdrawing)
             return;
-        // As in a batch, the later packets that are in flight cannot be accepted.
+        // Withdraw the repository's later packets. Even if they were already sent, the node refuses them after this failure.
         withdrawing = true;
         for (const later of lane.entries)
             if (later.reject === failed && later.index > index)
@@ -51,13 +51,13 @@ export async function publishMany(publisher, window, source, encode, options) {
         if (++ended === taken)
             allEnded?.();
     };
-    /** Returns whether to continue. */
+    /** Queues one item, and returns whether to continue reading the source. */
     const push = (item) => {
         const index = taken++;
         try {
             signal?.throwIfAborted();
             if (failures.length > 0)
-                throw failures[0].error; // it came while this item waited
+                throw failures[0].error; // an earlier packet failed while this item was waiting
             publisher.push(encode(item), options, accepted, failed, index);
         }
         catch (error) {
@@ -66,7 +66,7 @@ export async function publishMany(publisher, window, source, encode, options) {
         return failures.length === 0 && !thrown;
     };
     try {
-        // Awaiting each item of a plain iterable would cost as much as a promise for each packet.
+        // A synchronous iterable has its own loop, because `for await` would create a promise for each packet.
         if (Symbol.iterator in source) {
             for (const item of source) {
                 if (window.full)

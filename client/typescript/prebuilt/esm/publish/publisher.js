@@ -21,16 +21,16 @@ const MAX_REQUESTS_PER_NODE = 8;
 const MAX_REQUESTS_PER_FAR_NODE = 32;
 const FAR_ROUND_TRIP_MS = 10;
 const MAX_FRAME_BYTES = 4 << 20;
-/** A frame takes no further lane beyond these, so that several frames are in flight. */
+/** No further lane is added to a frame that has reached one of these limits, so that several frames can be in flight. */
 const FULL_FRAME_PACKETS = 512;
 const FULL_FRAME_BYTES = 1 << 20;
-/** A new leader is elected within about a second, so only load justifies a longer back-off. */
+/** The longest back-off after failures other than overload. It is short because a new leader is elected within about a second. */
 const MAX_RECONNECT_MS = 400;
 const MAX_LANES = 1 << 16;
 const NO_BYTES = new Uint8Array();
 class RepoLane extends Lane {
     repo;
-    /** The lane is queued for a node, in flight, or waiting. Whatever ends that calls `advance`. */
+    /** Whether the lane is queued for a node, in flight, or waiting. The code that ends this state must call `advance`. */
     busy = false;
     partition = 0;
     layout = "";
@@ -44,7 +44,7 @@ export class Publisher {
     window;
     producer;
     sender;
-    /** An idle lane is kept for its next position. */
+    /** The lane of each repository. Idle lanes are kept, because they store the repository's next position. */
     lanes = new Map();
     evictAt = MAX_LANES;
     active = new Set();
@@ -119,7 +119,7 @@ export class Publisher {
         this.lanes.set(repo, lane);
         return lane;
     }
-    /** Their repositories start again under a higher epoch. Only the cluster can issue one for a stable name, whose lanes stay. */
+    /** Removes idle lanes. Their repositories later restart under a higher epoch. A stable name keeps its lanes, as it cannot raise its own epoch. */
     evictIdleLanes() {
         for (const [name, lane] of this.producer.stableName === undefined ? this.lanes : []) {
             if (this.active.has(lane))
@@ -150,7 +150,7 @@ export class Publisher {
             this.advance(lane);
         }
         else if (lane.fenced && !producer.awaitsEpoch) {
-            // While an epoch is being opened, the fencing one may be this client's own.
+            // This client is not waiting for a new epoch, so the higher epoch belongs to another process.
             this.connection.platform.defer(() => this.fail(lane, producer.fencedError()));
         }
         else {
@@ -215,7 +215,7 @@ export class Publisher {
             }
         }
     }
-    /** Takes one frame from the first lanes of a queue. */
+    /** Builds one frame from the first lanes of a queue. */
     gather(queue) {
         const frame = [];
         const lanes = [];
@@ -224,7 +224,7 @@ export class Publisher {
         for (; taken < queue.length && frame.length < FULL_FRAME_PACKETS && bytes < FULL_FRAME_BYTES; taken++) {
             const lane = queue[taken];
             if (lane.step() !== "send") {
-                this.advance(lane); // its packets were withdrawn meanwhile
+                this.advance(lane); // the lane's packets were withdrawn while it was queued
                 continue;
             }
             const size = lane.take(frame, this.sender.maxPackets, MAX_FRAME_BYTES - bytes);
@@ -291,7 +291,7 @@ export class Publisher {
         return `waystation: the process exits while ${this.window.packets} packets for ${names} have no receipt, and may be lost: await close() first`;
     }
 }
-/** The error of a packet that was given up. It says whether the packet may be stored, and what held it up. */
+/** Returns the error for an abandoned packet. The error says whether the packet may be stored, and why it was delayed. */
 function unsentError(entry, when, code) {
     const { refusal } = entry.lane;
     const packet = `the packet for ${JSON.stringify(entry.repo)}`;

@@ -5,7 +5,7 @@ import { toBase64 } from "../wire/bytes.js";
 import { checkRepo, readPacket } from "../wire/packet.js";
 import { Reader } from "../wire/reader.js";
 import { NoResultError, resultOf } from "./result.js";
-/** A longer wait takes several requests, so that a node that has died silently is noticed. */
+/** The longest wait of one request. Longer waits are split, so that the client notices a node that has died silently. */
 const MAX_WAIT_MS = 20_000;
 /** The path of a packet's result, or of its output. A number is a sequence, and a string is an id. */
 export function resultPath(repo, packet, group, suffix = "") {
@@ -17,10 +17,10 @@ export function resultPath(repo, packet, group, suffix = "") {
     const by = typeof packet === "number" ? "sequence" : "id";
     return route `/v1/repos/${repo}/results/${packet}` + suffix + route `?group=${group}&by=${by}`;
 }
-/** Sends a request that the node may hold until the deadline, or a part of that time. */
+/** Sends one long-polling request, which waits until the deadline but at most MAX_WAIT_MS. */
 function wait(connection, path, body, deadline, options) {
     return connection.retry({ ...options, repeatable: true }, (address, leftMs) => {
-        // For a call, 0 would select the node's default.
+        // A request with a body waits at least 1 ms, because 0 would select the node's default wait.
         const waitMs = Math.ceil(Math.max(Math.min(deadline - performance.now(), MAX_WAIT_MS), body ? 1 : 0));
         const silenceMs = waitMs + Math.min(SILENCE_MS, Math.max(leftMs - waitMs, 1000));
         // Without `empty`, a packet that is done without a result would be reported as not found.
@@ -53,7 +53,7 @@ async function whilePending(connection, answer, deadline, options) {
         }
         catch (error) {
             if (error instanceof WaystationError && error.retriable)
-                break; // the time is up, and the packet is known to be stored
+                break; // on a timeout, return the last answer, which says "pending"
             throw error;
         }
     }

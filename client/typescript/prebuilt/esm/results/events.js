@@ -1,9 +1,9 @@
 import { malformed } from "../wire/reader.js";
-/** An outcome carries up to 1 MiB as base64. */
+/** The size limit of an event. It must allow for an outcome event, which carries up to 1 MiB as base64. */
 const MAX_EVENT = 16 << 20;
 /**
  * Parses server-sent events whose lines end with LF or CRLF. Every empty line yields an event, even one without a name, so
- * the caller sees heartbeats and ids. An event that the stream's end cuts off is dropped, with its id.
+ * the caller sees heartbeats and ids. An incomplete event at the end of the stream is dropped, and its id is ignored.
  */
 export async function* serverEvents(body, id) {
     const decoder = new TextDecoder();

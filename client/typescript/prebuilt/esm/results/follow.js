@@ -6,7 +6,7 @@ import { fromBase64, toBytes } from "../wire/bytes.js";
 import { decodeText } from "../wire/reader.js";
 import { serverEvents } from "./events.js";
 import { resultOf } from "./result.js";
-/** A quiet stream has a heartbeat every 15 s. */
+/** The timeout for a silent stream. The node sends a heartbeat every 15 s. */
 const SILENCE_MS = 25_000;
 /** Reads the events at a path. After a failure it continues at any node, from the last event, so each byte arrives once. */
 export async function* follow(connection, path, options) {
@@ -37,7 +37,7 @@ export async function* follow(connection, path, options) {
                     yield { type: name, attempt, data: bytes, text: output.text ?? decodeText(bytes) };
                 }
                 else if (name === "truncated" && !truncated) {
-                    truncated = true; // the node repeats this event after a reconnect
+                    truncated = true; // report this event only once, although the node repeats it after a reconnect
                     yield { type: name, attempt };
                 }
                 else if (name === "outcome") {

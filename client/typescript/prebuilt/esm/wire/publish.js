@@ -2,9 +2,9 @@
 import { malformed, Reader } from "./reader.js";
 import { readRefusal } from "./refusal.js";
 import { varintSize } from "./writer.js";
-/** The most that a position and the packet's own header add to a packet's bytes. */
+/** The maximum number of bytes that the position and the field header add to an encoded packet. */
 export const MAX_OVERHEAD = 160;
-/** Encodes a frame. producer is the encoded first field of a position. */
+/** Encodes a frame. `producer` is the producer's name, encoded as the first field of a Position message. */
 export function writeFrame(writer, packets, producer) {
     writer.reserve(packets.reduce((size, packet) => size + packet.bytes.length + producer.length + 26, 16));
     for (const { bytes, epoch, position } of packets) {

@@ -54,7 +54,7 @@ export class Reader {
         const start = this.delimited();
         return new Uint8Array(this.buffer.buffer, this.buffer.byteOffset + start, this.position - start);
     }
-    /** Reads text. If the caller can guess it, and it is ASCII, no string is allocated. */
+    /** Reads a string. If it is ASCII and equals `guess`, `guess` is returned to avoid an allocation. */
     string(guess = "") {
         const start = this.delimited();
         const size = this.position - start;
@@ -72,11 +72,11 @@ export class Reader {
         const start = this.delimited();
         return new Reader(this.buffer, start, this.position);
     }
-    /** Returns a reader that continues from here, and leaves this one in its place. */
+    /** Returns an independent reader that starts at the current offset. */
     fork() {
         return new Reader(this.buffer, this.position, this.end);
     }
-    /** Adds one pair of a `map<string, string>` to pairs. */
+    /** Reads one entry of a `map<string, string>` into `pairs`. */
     pair(pairs) {
         const entry = this.message();
         let key = "";
@@ -118,7 +118,7 @@ export class Reader {
         else
             this.delimited();
     }
-    /** Reads an int64. A sender's timestamp may be before 1970. */
+    /** Reads a signed int64. The sign is needed for timestamps before 1970. */
     signed() {
         this.expect(0);
         const start = this.position;
@@ -138,7 +138,7 @@ export class Reader {
         }
         throw malformed("a number has no end");
     }
-    /** Moves past a field that has a size, and returns where its bytes start. */
+    /** Skips a length-delimited field, and returns the offset at which its value starts. */
     delimited() {
         this.expect(2);
         return this.advance(this.varint());

@@ -1,4 +1,4 @@
-/** The circuit breaker's state machine. It has no clock. */
+/** The circuit breaker's state machine. The caller passes in the current time. */
 export class Breaker {
     options;
     changed;
@@ -25,7 +25,7 @@ export class Breaker {
     onStart() {
         this.trialsStarted++;
     }
-    /** Records a call that says nothing about the service, such as one whose lease was lost. */
+    /** Records a call that counts as neither success nor failure, such as a call whose lease was lost. */
     onIgnored(generation) {
         if (generation === this.generation)
             this.trialsStarted--;

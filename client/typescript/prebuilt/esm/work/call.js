@@ -6,11 +6,11 @@ export class Call {
     limitFrom;
     /** Why the handler should stop. */
     reason;
-    /** The outcome is decided. The handler may still run if it was abandoned, but has no effect any more. */
+    /** Whether the call's outcome is decided. An abandoned handler may still be running, but can no longer change the outcome. */
     ended = false;
     /** Is called if the worker stops waiting for the handler. */
     onAbandon;
-    /** An AbortController costs more than the rest of a packet's path, so it is made only if it is used. */
+    /** Created on first use, because creating an AbortController is slower than all other work for a packet. */
     controller;
     /** @param limitFrom When the time limit starts to count. */
     constructor(packets, startedAt, breakerGeneration, limitFrom = startedAt) {

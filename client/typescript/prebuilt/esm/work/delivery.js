@@ -14,10 +14,10 @@ const NO_CODEC_RETRY_MS = 10_000;
 const UNORDERED_SUFFIX = /(?<=.)~unordered-[0-9a-f]{32}$/s;
 const NO_BYTES = new Uint8Array();
 const NO_PAIRS = Object.freeze({});
-/** The message `Delivery`, and what the handler has set for its settlement. Handlers see it as a `Packet`. */
+/** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
 export class Delivery {
     repo;
-    /** Set by `prepare`. */
+    /** The verified, decompressed content. It is empty until `prepare` has run. */
     content = NO_BYTES;
     sequence = 0;
     attempt = 0;
@@ -27,7 +27,7 @@ export class Delivery {
     superseded = 0;
     supersededMetadata = NO_PAIRS;
     leaseMs = 0;
-    /** By the node's clock. */
+    /** When the lease expires, according to the node's clock. */
     leaseExpiresAt = 0;
     redelivered = false;
     /** The packet uses no credit. */
@@ -36,9 +36,9 @@ export class Delivery {
     result = undefined;
     reportedCost;
     nextPackets;
-    // These are private, so that printing or serialising a packet shows neither the client's key nor a cycle.
+    // These fields are private, so that printing or serialising a packet does not reveal the client's key or follow a reference cycle.
     #context;
-    /** It is decoded only for its handler. Otherwise the garbage collector would copy all that while the packet waits. */
+    /** The encoded packet. It is decoded only when the handler needs it, so that waiting packets cause less garbage collection work. */
     #encoded;
     #decoded;
     #call;
@@ -147,7 +147,7 @@ export class Delivery {
     [RESTART_LIMIT](delayMs) {
         this.#call.limitFrom = performance.now() + delayMs;
     }
-    /** Joins a handler call. A packet that a call leaves unsettled joins another one later. */
+    /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
     join(call) {
         this.#call = call;
         this.discardReply();
@@ -173,7 +173,7 @@ export class Delivery {
         keep(decoded);
         return undefined;
     }
-    /** A missing codec is the worker's fault, so the packet waits uncharged for a worker that has it. */
+    /** Decompresses the content. If this worker lacks the codec, the packet is retried without counting an attempt. */
     #decompress(content, encoding) {
         try {
             return this.#context.compression.decompress(content, encoding);
@@ -185,12 +185,12 @@ export class Delivery {
             throw new Retry({ message: error.message, afterMs: NO_CODEC_RETRY_MS, uncharged: true });
         }
     }
-    /** Drops what is valid only if the packet is done. The cost was incurred in any case. */
+    /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
     discardReply() {
         this.finished = false;
         this.result = this.nextPackets = undefined;
     }
-    /** Returns a promise if live output is still on its way. */
+    /** Returns a promise if live output is still being sent. */
     flushOutput() {
         return this.#output?.flush();
     }

@@ -4,11 +4,11 @@ import { Outcome } from "./messages.js";
 import { isDead, isHold, isRetry, LeaseLost, TimeLimitExceeded } from "./outcomes.js";
 import { ReadAhead } from "./readahead.js";
 import { doneSettlement, failedSettlement, releaseSettlement } from "./settlement.js";
-/** How long a lease waits for a handler before it is returned, and a suspect packet for its isolation. */
+/** How long a lease waits for a free handler before it is returned. It also limits how long a suspect packet waits to run alone. */
 const MAX_WAIT_MS = 1000;
-/** After this many packets in a row, a lane lets the others go first. */
+/** After this many consecutive packets, a lane yields to the other lanes. */
 const PACKETS_PER_TURN = 32;
-/** For this long after a hold, new deliveries are released: their partition may not have known of the hold. */
+/** For this long after a HoldGroup, new deliveries are released, because their partition may not know of the hold yet. */
 const HOLD_SPREAD_MS = 250;
 /** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
 export class Dispatcher {
@@ -20,9 +20,9 @@ export class Dispatcher {
     breaker;
     /** The number of calls whose settlements are not in the ledger yet. */
     running = 0;
-    /** No handler starts any more. */
+    /** If true, no further handler calls start. */
     draining = false;
-    /** The node accepts returned leases. */
+    /** Whether the node accepts returned leases. */
     canReturn = false;
     unconfirmedReturns = 0;
     /**
@@ -82,7 +82,7 @@ export class Dispatcher {
                 if (lane === undefined)
                     break;
                 if (!lane.canStart(this.now))
-                    continue; // a confirmed renewal schedules it again
+                    continue; // the lane is scheduled again when its lease is renewed
                 if (this.mustRelease(lane))
                     this.release(lane);
                 else
@@ -116,7 +116,7 @@ export class Dispatcher {
             lane.runnable = false;
         return lane;
     }
-    /** The group is held, or the handler has turned slow in the middle of a large lease. */
+    /** Reports whether to release a lane's remaining packets, because the group is held or the handler is too slow for a large lease. */
     mustRelease(lane) {
         if (lane.heldToken === lane.token)
             return true;
@@ -171,7 +171,7 @@ export class Dispatcher {
             this.finish(lane, call, failed, value);
         }
         else {
-            // The node refuses output after the settlement.
+            // Send the live output first, because the node refuses output after the settlement.
             void Promise.all(outputs).then(() => this.finish(lane, call, failed, value));
         }
     }
@@ -183,7 +183,7 @@ export class Dispatcher {
         let succeeded = true;
         lane.call = undefined;
         for (const packet of packets) {
-            // If a batch fails after all its packets are marked, the last one takes the failure.
+            // If the handler throws after marking all packets as done, the last packet fails.
             const fails = failed && (!packet.finished || settled === packets.length - 1);
             if (fails && interrupted && !(call.reason instanceof LeaseLost))
                 this.ledger.settle(lane, packet, releaseSettlement(packet, true));
@@ -226,7 +226,7 @@ export class Dispatcher {
             return !(call.reason instanceof TimeLimitExceeded);
         if (!this.draining)
             return false;
-        // Handlers often use the signal that was passed to `work`, which aborts before their own.
+        // Also check the signal that was passed to `work`. Handlers often use it, and it aborts earlier than `packet.signal`.
         const { signal } = this.config;
         return (signal?.aborted === true && error === signal.reason) || error?.name === "AbortError";
     }
@@ -244,7 +244,7 @@ export class Dispatcher {
                 this.abandon(lane, new TimeLimitExceeded(timeLimitMs));
         }
     }
-    /** Aborts a lane's call and frees its place, whether or not the handler returns. */
+    /** Aborts a lane's call. The call stops counting against the concurrency, even if the handler never returns. */
     abandon(lane, reason) {
         const { call } = lane;
         if (call === undefined || call.ended)
@@ -253,7 +253,7 @@ export class Dispatcher {
         call.onAbandon?.();
         this.end(lane, call, true, reason);
     }
-    /** Takes out the leases that should go to other workers: all waiting ones, or those that wait in vain. */
+    /** Removes the leases that should go back to the node, such as those that have waited too long. If `all` is true, it removes every waiting lease. */
     takeReturns(now, all) {
         const returns = [];
         if (!this.canReturn)

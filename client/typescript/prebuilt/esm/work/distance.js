@@ -1,22 +1,22 @@
-/** Longer than a settlement takes on a local network, with its fsync. */
+/** The shortest round trip that counts as far. On a local network, a settlement is faster than this, including its fsync. */
 const MIN_FAR_ROUND_TRIP_MS = 40;
 /** The round trip for which the default credit is enough. */
 const USUAL_ROUND_TRIP_MS = 5;
-/** The limits of what a worker holds because of its distance. */
+/** Upper limits on the packets and bytes that a far worker holds. */
 const MAX_FAR_CREDIT = 4096;
 const MAX_FAR_BYTES = 64 << 20;
-/** How long a measurement counts at least. The leaders may move. */
+/** The length of a measuring period. Old measurements expire, because the leaders may move. */
 const PERIOD_MS = 10_000;
 /**
- * Measures how long the cluster takes to answer a settlement. A unit of credit carries one packet in that time, so a
+ * Measures how long the cluster takes to answer a settlement. Each unit of credit allows one packet per round trip, so a
  * worker that is far from the leaders multiplies its default credit.
  */
 export class LeaderDistance {
-    /** The shortest round trips of two periods. */
+    /** The shortest round trip of the current period, and of the previous period. */
     currentMs = 0;
     previousMs = 0;
     periodEnd = 0;
-    /** A recent size, which rises at once and falls slowly. */
+    /** An estimate of the packet size, which rises at once and falls slowly. */
     packetBytes = 1;
     recordRoundTrip(tookMs, now) {
         if (now >= this.periodEnd)

@@ -76,7 +76,7 @@ export class TimeLimitExceeded extends Error {
         this.limitMs = limitMs;
     }
 }
-/** The reason of `packet.signal` when a stopping worker waits no longer. The packet is released, uncharged. */
+/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
 export class DrainTimedOut extends Error {
     name = "DrainTimedOut";
     constructor() {

@@ -3,10 +3,10 @@ import { onAbort, watchdog } from "../timing.js";
 import { concat, toBase64, toBytes } from "../wire/bytes.js";
 import { checkContent } from "../wire/packet.js";
 import { LeaseLost } from "./outcomes.js";
-/** One byte beyond the node's limit makes it mark the output as truncated. */
+/** One byte more than the node's limit, so that the node marks longer output as truncated. */
 const MAX_BYTES = (1 << 20) + 1;
 const MAX_WRITE = 256 << 10;
-/** How long a settlement waits for the packet's output. It outlasts an election. */
+/** How long a settlement waits for the packet's output to be sent. This is longer than a leader election. */
 const FLUSH_MS = 10_000;
 /** Sends one attempt's live output, with one write in flight. The node's limit on the output also bounds the buffer. */
 export class OutputWriter {
@@ -35,7 +35,7 @@ export class OutputWriter {
         this.written += bytes.length;
         this.sending ??= this.sendAll(call);
     }
-    /** Returns a promise that resolves once the output is stored or given up, or nothing if it is already. */
+    /** Returns a promise that resolves once all output is stored or dropped, or undefined if no output is pending. */
     flush() {
         if (this.sending === undefined)
             return undefined;
@@ -65,7 +65,7 @@ export class OutputWriter {
             this.sending = undefined;
         }
     }
-    /** The node ignores the bytes that it has, so a write is simply repeated after a temporary failure. */
+    /** Sends output, and retries after temporary failures. Retries are safe because the node ignores duplicate bytes. */
     async send(data) {
         const { connection, config } = this.context;
         const { repo, sequence, leaseToken } = this.packet;
@@ -78,7 +78,7 @@ export class OutputWriter {
                 await connection.send(address, { method: "POST", path, body, signal, silenceMs });
             }
             catch (error) {
-                // After a gap the earlier bytes are gone, so no retry can succeed.
+                // GAP means that the node has lost earlier output. A retry cannot succeed, so throw a plain Error, which is not retried.
                 throw error instanceof WaystationError && error.code === "GAP" ? new Error(error.message) : error;
             }
         });

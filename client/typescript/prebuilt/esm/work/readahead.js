@@ -4,19 +4,19 @@ const READ_AHEAD_MS = 500;
 /**
  * Decides how many packets the worker asks for. A packet that waits here is withheld from other
  * workers, and is charged an attempt if the process is killed. So the worker holds only as many as it
- * can start within half a second, and none in advance before its first packet or around a suspect one.
+ * can start within half a second. It does not read ahead before its first packet, or while it handles suspect packets.
  */
 export class ReadAhead {
     config;
     ledger;
     /** Leases were returned, and no handler has finished since. */
     stalled = false;
-    /** The latest packet was suspect. Others that were lost together with it may follow. */
+    /** Whether the latest packet was suspect. If so, more suspect packets from the same crash may follow. */
     afterSuspect = false;
     distance = new LeaderDistance();
     /** The moving average of the handler's time; undefined until a handler has returned. */
     msPerPacket;
-    /** The limit of a slow start, which doubles each time that many packets have succeeded. */
+    /** The packet limit during a slow start. It doubles whenever the number of new successes reaches the limit. */
     ramp = Infinity;
     rampSuccesses = 0;
     /** The packets that were held when the slow start began. They do not count against its limit. */
@@ -68,22 +68,22 @@ export class ReadAhead {
             free = Math.min(free, 1);
         if (isolated !== undefined) {
             held += creditUsed(isolated.queue);
-            free = 0; // new deliveries would be returned at once
+            free = 0; // request no more packets, because they would be returned while a suspect packet waits to run alone
         }
         const useful = held + Math.max(free, 0) * this.config.callSize + ahead;
         const { credit, creditGrows } = this.config;
         return Math.max(1, Math.min(useful, creditGrows ? this.distance.scale(credit) : credit, this.ramp + this.heldBeforeRamp));
     }
 }
-/** The extra packets of a large lease use no credit. They are its first ones. */
+/** Counts the deliveries that use credit. The extra packets of a large lease use none, and are always at the start of the list. */
 function creditUsed(deliveries) {
     const first = deliveries.findIndex((delivery) => !delivery.extra);
     return first < 0 ? 0 : deliveries.length - first;
 }
 /**
  * Estimates how long a delivery was in transit, from its grant time by the node's clock. The offset
- * between the clocks is taken as 0 until a message shows otherwise. An offset that is too small only
- * costs a renewal, so each renewal replaces it with one that cannot be too large.
+ * between the two clocks starts at 0, and each renewal sets it to a lower bound. A lower bound is safe,
+ * because an offset that is too small only causes an unnecessary renewal.
  */
 export class NodeClock {
     behindMs = 0;

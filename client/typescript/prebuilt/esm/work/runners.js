@@ -8,8 +8,8 @@ export function singleRunner(handler) {
     };
 }
 /**
- * Runs the handler of `workBatch`. A `Dead` before any packet is marked as done does not identify the
- * packet at fault, so the handler gets the first half of the batch, and so on.
+ * Runs the handler of `workBatch`. If the handler throws `Dead` before marking any packet as done, the faulty packet
+ * is unknown. The batch is then halved repeatedly to find that packet.
  */
 export function batchRunner(handler) {
     return async (call) => {
@@ -32,7 +32,7 @@ export function batchRunner(handler) {
         }
     };
 }
-/** Returns the packets before the first one whose content is damaged. That one fails when it is first in a call. */
+/** Returns the packets that precede the first damaged packet. The damaged packet fails once it is the first packet of a call. */
 async function intactPackets(call) {
     const intact = [];
     for (const packet of call.packets) {

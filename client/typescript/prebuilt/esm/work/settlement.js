@@ -23,12 +23,12 @@ function newSettlement(packet, outcome) {
         sentAt: 0,
     };
 }
-/** Settles a packet as done. If its result cannot be stored it is dead, because another attempt would end the same way. */
+/** Settles a packet as done. If the result cannot be stored, the packet becomes a dead letter, because a retry would fail the same way. */
 export function doneSettlement(packet) {
     const settlement = newSettlement(packet, Outcome.Done);
     try {
         settlement.result = encodeResult(packet.result);
-        // The node checks the depth too, but by then the lease's next packet would run.
+        // The node also checks the depth, but its refusal would arrive after the following packet of the lease has started.
         if (packet.nextPackets !== undefined && packet.depth >= MAX_DEPTH) {
             throw new Dead(`a packet of depth ${packet.depth} cannot have next packets: check that the chain does not feed itself`);
         }
@@ -49,11 +49,11 @@ export function failedSettlement(packet, error) {
     }
     return settlement;
 }
-/** Returns the packet and the later ones of its lease, uncharged. */
+/** Builds a settlement that releases this packet and the later packets of its lease, without counting an attempt. */
 export function releaseSettlement(packet, started) {
     return { ...newSettlement(packet, Outcome.Release), started };
 }
-/** Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
+/** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 export function encodeResult(value) {
     if (value === undefined || value === null)
         return undefined;
@@ -76,7 +76,7 @@ function toJSON(value) {
         throw new Dead("the result is not text, bytes or JSON: return one of them, or nothing", { cause: error });
     }
 }
-/** Cuts an error's text to the node's limit, between two characters. */
+/** Truncates an error's text to the node's limit, without splitting a character. */
 export function excerpt(text) {
     if (text.length * 3 <= MAX_ERROR_BYTES)
         return text;

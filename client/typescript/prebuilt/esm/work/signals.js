@@ -1,9 +1,9 @@
 const SIGNALS = ["SIGTERM", "SIGINT"];
-/** A terminal and a wrapper such as npm may both deliver the same Ctrl-C. */
+/** Signals within this time count as one, because a terminal and a wrapper such as npm may both deliver the same Ctrl-C. */
 const SAME_SIGNAL_MS = 500;
 const CLEANUP_MS = 5000;
 const host = globalThis.process;
-/** All workers share one listener, because Node.js warns of more than ten. */
+/** All workers share one signal listener, because Node.js warns if there are more than ten listeners. */
 const subscribers = new Set();
 /** The signal that would have ended the process if no worker had listened. */
 let withheld;
@@ -26,7 +26,7 @@ export function onStopSignal(drain, hurry, flush) {
         else
             hurry();
     };
-    // As the first listener, it still counts those that the program has added with `once`.
+    // `notify` counts the program's listeners, so it must run first, before listeners added with `once` are removed.
     if (subscribers.size === 0)
         for (const name of SIGNALS)
             host?.prependListener?.(name, notify);
@@ -42,7 +42,7 @@ export function onStopSignal(drain, hurry, flush) {
         withheld = undefined;
     };
 }
-/** Ends a server that has not learned of the signal. Any other program may be cleaning up after `work`, which must not be cut short. */
+/** Raises the signal again if the program is a server, which would otherwise keep running. Other programs are left to finish their cleanup. */
 function repeatForServer(signal, flush) {
     const repeat = () => {
         if (host?.getActiveResourcesInfo?.().includes("TCPServerWrap"))

@@ -1,4 +1,4 @@
-// The three ways to work, and what surrounds a worker: warm-up, the abort signal, and the signals of the process.
+// Implements `work`, `workBatch` and `workAcross`, including the warm-up, the abort signal and the process signals.
 import { checkInteger, checkNumber, typeName } from "../check.js";
 import { invalid } from "../errors.js";
 import { onAbort } from "../timing.js";
@@ -75,7 +75,7 @@ export class Workers {
         }
     }
 }
-/** Resolves when the worker is warm, or is stopped meanwhile. */
+/** Resolves when the warm-up has finished, or earlier if the worker is stopped. */
 function warmUp(draining, ready, own) {
     return new Promise((resolve, reject) => {
         onAbort([draining], resolve);

@@ -180,7 +180,7 @@ type GroupDemand struct {
 	Repositories uint64 `protobuf:"varint,1,opt,name=repositories,proto3" json:"repositories,omitempty"`
 	// Active reports whether the group needs a worker. A paused group does until its last lease ends.
 	Active bool `protobuf:"varint,2,opt,name=active,proto3" json:"active,omitempty"`
-	// MaxInFlight, unless 0, bounds the repositories that can be worked on at once in all partitions.
+	// MaxInFlight limits how many repositories are processed at once, across all partitions; 0 means no limit.
 	MaxInFlight   uint64 `protobuf:"varint,3,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -61,7 +61,7 @@ type SampleFlowsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Partitions lists the partitions that the callee led during the whole sample.
 	Partitions []uint32 `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// Groups omits those whose figures are all 0.
+	// Groups omits any group whose figures are all 0.
 	Groups        []*SampledFlow `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -120,9 +120,9 @@ type SampledFlow struct {
 	Growth  float32      `protobuf:"fixed32,3,opt,name=growth,proto3" json:"growth,omitempty"`
 	Stable  *SampledWork `protobuf:"bytes,4,opt,name=stable,proto3" json:"stable,omitempty"`
 	Variant *SampledWork `protobuf:"bytes,5,opt,name=variant,proto3" json:"variant,omitempty"`
-	// The other fields are from the end of the sample.
+	// Unsettled and the following fields are measured at the end of the sample.
 	Unsettled uint64 `protobuf:"varint,6,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
-	// Repositories counts those that are ready or leased. Where that would be costly, it counts packets.
+	// Repositories counts the ready or leased repositories. If counting them is too costly, the number of packets is used.
 	Repositories  uint64 `protobuf:"varint,7,opt,name=repositories,proto3" json:"repositories,omitempty"`
 	RateUsed      uint64 `protobuf:"varint,8,opt,name=rate_used,json=rateUsed,proto3" json:"rate_used,omitempty"`
 	BudgetUsed    uint64 `protobuf:"varint,9,opt,name=budget_used,json=budgetUsed,proto3" json:"budget_used,omitempty"`
@@ -223,12 +223,12 @@ func (x *SampledFlow) GetBudgetUsed() uint64 {
 	return 0
 }
 
-// SampledWork is what some workers did in each second.
+// SampledWork has the per-second rates of a group's stable workers or of its variant.
 type SampledWork struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Done   float32                `protobuf:"fixed32,1,opt,name=done,proto3" json:"done,omitempty"`
 	Failed float32                `protobuf:"fixed32,2,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Busy is the seconds for which they held the leases of those packets.
+	// Busy is the time for which the workers held the leases of the counted packets, in seconds per second.
 	Busy          float32 `protobuf:"fixed32,3,opt,name=busy,proto3" json:"busy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -375,15 +375,15 @@ func (x *CopyFlowsResponse) GetGroups() []*FlowHistory {
 	return nil
 }
 
-// FlowHistory is what a node remembers of a group. It is also the record of the node's file.
+// FlowHistory is a group's recent traffic and its forecast model. A node also saves it to disk in this form.
 type FlowHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Name is the group's plain name. A stored name is not UTF-8, so no string field can hold it.
+	// Name is the group's name without the namespace prefix, because that prefix is not valid UTF-8.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Hour has the measured minutes of the last hour.
 	Hour []*FlowMinute `protobuf:"bytes,3,rep,name=hour,proto3" json:"hour,omitempty"`
-	// Busy and done are decaying sums, whose ratio is the seconds that a packet takes.
+	// Busy and done are decaying sums of processing seconds and of packets. Their ratio is the time per packet.
 	Busy float64 `protobuf:"fixed64,4,opt,name=busy,proto3" json:"busy,omitempty"`
 	Done float64 `protobuf:"fixed64,5,opt,name=done,proto3" json:"done,omitempty"`
 	// Model is an encoded forecast.Model, or empty.
@@ -475,7 +475,7 @@ func (x *FlowHistory) GetNamespace() uint32 {
 // FlowMinute is waystation.v1.GroupMinute without the demand.
 type FlowMinute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Minute counts from the Unix epoch.
+	// Minute is the number of minutes since the Unix epoch.
 	Minute        int64   `protobuf:"varint,1,opt,name=minute,proto3" json:"minute,omitempty"`
 	Arrived       float32 `protobuf:"fixed32,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	Done          float32 `protobuf:"fixed32,3,opt,name=done,proto3" json:"done,omitempty"`

@@ -21,7 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// BorrowRequest is lease.ShareRequest. Each list of amounts has one element for each repository.Resource.
+// BorrowRequest is the wire form of lease.ShareRequest. Each repeated field has one element per repository.Resource.
 type BorrowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -40,7 +40,7 @@ type BorrowRequest struct {
 	Queued bool     `protobuf:"varint,11,opt,name=queued,proto3" json:"queued,omitempty"`
 	Lacks  uint32   `protobuf:"varint,12,opt,name=lacks,proto3" json:"lacks,omitempty"`
 	Last   bool     `protobuf:"varint,13,opt,name=last,proto3" json:"last,omitempty"`
-	// Priority is the rank plus 1. Older nodes send 0, which counts as normal.
+	// Priority is the priority's rank plus 1. Older nodes send 0, which means normal priority.
 	Priority      uint32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
 	More          bool   `protobuf:"varint,15,opt,name=more,proto3" json:"more,omitempty"`
 	Overdrawn     bool   `protobuf:"varint,16,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
@@ -190,7 +190,7 @@ func (x *BorrowRequest) GetOverdrawn() bool {
 	return false
 }
 
-// BorrowResponse is lease.ShareAnswer.
+// BorrowResponse is the wire form of lease.ShareAnswer.
 type BorrowResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Loan          []byte                 `protobuf:"bytes,1,opt,name=loan,proto3" json:"loan,omitempty"`
@@ -287,7 +287,7 @@ type NotifyBorrowerRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Group     uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Loan is an encoded repository.Loan, of which only the hold counts.
+	// Loan is an encoded repository.Loan. The callee uses only its group hold.
 	Loan          []byte `protobuf:"bytes,3,opt,name=loan,proto3" json:"loan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

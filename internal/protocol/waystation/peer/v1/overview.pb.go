@@ -24,8 +24,8 @@ const (
 
 type InspectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group, unless it is 0, asks only for up to limit stuck lanes of the group with this id. Otherwise each group
-	// has its oldest lane of each cause.
+	// Group, if set, requests only this group's stuck lanes, up to the limit. With 0, the response has the oldest stuck
+	// lane for each group and cause.
 	Group         uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -78,10 +78,10 @@ func (x *InspectRequest) GetLimit() uint32 {
 
 type InspectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Partitions lists the partitions that groups covers.
+	// Partitions lists the partitions that were inspected.
 	Partitions []uint32          `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
 	Groups     []*InspectedGroup `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
-	// Findings are those that the callee can make alone.
+	// Findings lists the problems that the callee can detect without asking other nodes.
 	Findings []*v1.Finding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
 	// LastBackupMs is the start of the last backup that the callee knows of; 0: none.
 	LastBackupMs  int64 `protobuf:"varint,4,opt,name=last_backup_ms,json=lastBackupMs,proto3" json:"last_backup_ms,omitempty"`
@@ -243,11 +243,11 @@ func (x *InspectedGroup) GetSilentWorkers() bool {
 	return false
 }
 
-// InspectedLane is a stuck lane, or one that waits for its turn. The latter has the cause "queued".
+// InspectedLane is a stuck lane, or a lane that only waits for its turn and has the cause "queued".
 type InspectedLane struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lane  *v1.StuckRepository    `protobuf:"bytes,1,opt,name=lane,proto3" json:"lane,omitempty"`
-	// Count is the number of the group's lanes for which this one stands, including itself.
+	// Count is the number of lanes that this example represents, including itself.
 	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	// Failed is true if the status may quote the error of the next packet.
 	Failed        bool `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
@@ -312,7 +312,7 @@ type ReadSamplesRequest struct {
 	Namespace *uint32 `protobuf:"varint,1,opt,name=namespace,proto3,oneof" json:"namespace,omitempty"`
 	// AfterMs omits the samples up to this log time.
 	AfterMs int64 `protobuf:"varint,2,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`
-	// Copies also asks for the samples that the callee has of other nodes.
+	// Copies also requests the callee's copies of other nodes' samples.
 	Copies        bool `protobuf:"varint,3,opt,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -465,10 +465,10 @@ func (x *NodeSamples) GetSamples() []*Sample {
 	return nil
 }
 
-// Sample has what one node has counted in one step.
+// Sample has one node's counts for one sampling interval, which is called a step.
 type Sample struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// AtMs is the log time of the step's end, a multiple of the step.
+	// AtMs is the log time at which the step ended. It is a multiple of the step's length.
 	AtMs     int64  `protobuf:"varint,1,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	Accepted uint64 `protobuf:"varint,2,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	Settled  uint64 `protobuf:"varint,3,opt,name=settled,proto3" json:"settled,omitempty"`

@@ -25,19 +25,19 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Liveness is what a worker's stream concludes from the worker's silence.
+// Liveness says how responsive a worker is, judged by the requests on its stream.
 type Liveness int32
 
 const (
-	// Its requests arrive in time, or the node does not watch them.
+	// The worker's requests arrive in time, or the node does not monitor them.
 	Liveness_LIVENESS_UNSPECIFIED Liveness = 0
 	// A renewal or heartbeat is late, and the cause is not known yet.
 	Liveness_LIVENESS_OVERDUE Liveness = 1
-	// It sends only pulses.
+	// The worker sends only pulses, which show that its process still runs.
 	Liveness_LIVENESS_BUSY Liveness = 2
-	// It has stopped answering, or has been busy for longer than its limit.
+	// The worker has stopped answering, or has been busy for longer than its limit.
 	Liveness_LIVENESS_UNRESPONSIVE Liveness = 3
-	// It was unresponsive, and then closed its connection.
+	// The worker was unresponsive, and then closed its connection.
 	Liveness_LIVENESS_GONE Liveness = 4
 )
 
@@ -3086,8 +3086,8 @@ type WorkerSelf struct {
 	Draining    bool     `protobuf:"varint,7,opt,name=draining,proto3" json:"draining,omitempty"`
 	BreakerOpen bool     `protobuf:"varint,8,opt,name=breaker_open,json=breakerOpen,proto3" json:"breaker_open,omitempty"`
 	Liveness    Liveness `protobuf:"varint,9,opt,name=liveness,proto3,enum=waystation.peer.v1.Liveness" json:"liveness,omitempty"`
-	// SilentMs, with liveness, is the time since the worker's last request. KnownWorker.heard_ms also counts the
-	// renewals that a node makes for the worker.
+	// SilentMs is the time since the worker's last request, and is set together with liveness. Unlike
+	// KnownWorker.heard_ms, it ignores the renewals that a node makes for the worker.
 	SilentMs      int64 `protobuf:"varint,10,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

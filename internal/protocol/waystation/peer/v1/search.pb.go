@@ -22,16 +22,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// SearchReposRequest has plain names. Prefix, contains and packet_id are as in waystation.v1.SearchRepositoriesRequest.
+// SearchReposRequest is like waystation.v1.SearchRepositoriesRequest. Its repository names have no namespace prefix.
 type SearchReposRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace uint32                 `protobuf:"varint,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Prefix    string                 `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	Contains  string                 `protobuf:"bytes,3,opt,name=contains,proto3" json:"contains,omitempty"`
 	PacketId  string                 `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	// Patterns are those of the client's key; empty: all repositories.
+	// Patterns limits the search to the repositories that the client's key allows. Empty means all repositories.
 	Patterns []string `protobuf:"bytes,5,rep,name=patterns,proto3" json:"patterns,omitempty"`
-	// After is the name behind which the step starts.
+	// After makes the search continue after this repository name.
 	After         string `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
 	Limit         uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -119,9 +119,9 @@ func (x *SearchReposRequest) GetLimit() uint32 {
 
 type SearchReposResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Repos has all matches up to through, sorted by name.
+	// Repos has all matches in the searched range, sorted by name.
 	Repos []*v1.RepositoryMatch `protobuf:"bytes,1,rep,name=repos,proto3" json:"repos,omitempty"`
-	// Through is the name up to which all partitions are searched; empty: to their ends.
+	// Through is the name at which the searched range ends. It is empty if all partitions were searched to the end.
 	Through       string   `protobuf:"bytes,2,opt,name=through,proto3" json:"through,omitempty"`
 	Partitions    []uint32 `protobuf:"varint,3,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -47,8 +47,8 @@ var (
 	//
 	// optional string wire_service = 51100;
 	E_WireService = &file_waystation_peer_v1_service_proto_extTypes[0]
-	// PermissionOf names a call of waystation.v1.Waystation. The callee checks again that the client's key,
-	// whose id the caller forwards, may make that call.
+	// PermissionOf names a call of waystation.v1.Waystation. The caller forwards the id of the client's key, and the
+	// callee checks again that this key may make the named call.
 	//
 	// optional string permission_of = 51101;
 	E_PermissionOf = &file_waystation_peer_v1_service_proto_extTypes[1]

@@ -95,15 +95,15 @@ type PeerClient interface {
 	// Spelling reports whether a repository exists under a name that is not allowed for new
 	// repositories. The callee must lead that name's partition.
 	Spelling(ctx context.Context, in *SpellingRequest, opts ...grpc.CallOption) (*SpellingResponse, error)
-	// SendToStream passes a worker's message to its stream over HTTP, which the callee serves.
+	// SendToStream forwards a worker's message to the node that serves the worker's HTTP stream.
 	SendToStream(ctx context.Context, in *SendToStreamRequest, opts ...grpc.CallOption) (*SendToStreamResponse, error)
-	// CancelToolCall ends the call of an MCP tool, if it waits at the callee.
+	// CancelToolCall cancels an MCP tool call that is waiting on the callee.
 	CancelToolCall(ctx context.Context, in *CancelToolCallRequest, opts ...grpc.CallOption) (*CancelToolCallResponse, error)
-	// Borrow reports a partition's loan and need to the leader of the group's home. It returns when there is
-	// news for the partition, or after two seconds.
+	// Borrow reports how much of a group's limits a partition holds and needs. The callee leads the group's home
+	// partition, which lends the limits. The call returns when there is an update for the borrower, or after two seconds.
 	Borrow(ctx context.Context, in *BorrowRequest, opts ...grpc.CallOption) (*BorrowResponse, error)
-	// NotifyBorrower returns once a partition that the callee leads has applied a hold. That partition then
-	// calls Borrow.
+	// NotifyBorrower passes a group hold to a partition that the callee leads, and returns once the hold is applied. That
+	// partition then calls Borrow.
 	NotifyBorrower(ctx context.Context, in *NotifyBorrowerRequest, opts ...grpc.CallOption) (*NotifyBorrowerResponse, error)
 	// Verify computes a replica's checksum right after it has applied the entry at index. The first
 	// response is empty and confirms that the callee is waiting for that entry. The second has the
@@ -130,7 +130,7 @@ type PeerClient interface {
 	// CountGroup counts a group's unsettled packets, after a read barrier.
 	CountGroup(ctx context.Context, in *CountGroupRequest, opts ...grpc.CallOption) (*CountGroupResponse, error)
 	// MarkGroup returns once the partition has applied a seek or a purge. It may be repeated.
-	// Both need the same permission.
+	// A seek and a purge need the same permission.
 	MarkGroup(ctx context.Context, in *MarkGroupRequest, opts ...grpc.CallOption) (*MarkGroupResponse, error)
 	// CountGroups counts the work of a namespace's groups.
 	CountGroups(ctx context.Context, in *CountGroupsRequest, opts ...grpc.CallOption) (*CountGroupsResponse, error)
@@ -148,10 +148,10 @@ type PeerClient interface {
 	Inspect(ctx context.Context, in *InspectRequest, opts ...grpc.CallOption) (*InspectResponse, error)
 	// ReadSamples returns the callee's figures of the last hour.
 	ReadSamples(ctx context.Context, in *ReadSamplesRequest, opts ...grpc.CallOption) (*ReadSamplesResponse, error)
-	// Cancel is waystation.v1.Waystation.CancelPacket for a stored name. The callee must lead its partition.
+	// Cancel is like waystation.v1.Waystation.CancelPacket, but takes a stored name. The callee must lead the repository's partition.
 	Cancel(ctx context.Context, in *CancelRequest, opts ...grpc.CallOption) (*CancelResponse, error)
-	// ConfirmScrub reports whether erased content has left the callee's files. It answers at once, and starts
-	// the removal if the callee would not start it by itself.
+	// ConfirmScrub reports whether erased content has been removed from the callee's files. It does not wait. It starts
+	// the removal if the callee would not start it automatically.
 	ConfirmScrub(ctx context.Context, in *ConfirmScrubRequest, opts ...grpc.CallOption) (*ConfirmScrubResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.
@@ -605,15 +605,15 @@ type PeerServer interface {
 	// Spelling reports whether a repository exists under a name that is not allowed for new
 	// repositories. The callee must lead that name's partition.
 	Spelling(context.Context, *SpellingRequest) (*SpellingResponse, error)
-	// SendToStream passes a worker's message to its stream over HTTP, which the callee serves.
+	// SendToStream forwards a worker's message to the node that serves the worker's HTTP stream.
 	SendToStream(context.Context, *SendToStreamRequest) (*SendToStreamResponse, error)
-	// CancelToolCall ends the call of an MCP tool, if it waits at the callee.
+	// CancelToolCall cancels an MCP tool call that is waiting on the callee.
 	CancelToolCall(context.Context, *CancelToolCallRequest) (*CancelToolCallResponse, error)
-	// Borrow reports a partition's loan and need to the leader of the group's home. It returns when there is
-	// news for the partition, or after two seconds.
+	// Borrow reports how much of a group's limits a partition holds and needs. The callee leads the group's home
+	// partition, which lends the limits. The call returns when there is an update for the borrower, or after two seconds.
 	Borrow(context.Context, *BorrowRequest) (*BorrowResponse, error)
-	// NotifyBorrower returns once a partition that the callee leads has applied a hold. That partition then
-	// calls Borrow.
+	// NotifyBorrower passes a group hold to a partition that the callee leads, and returns once the hold is applied. That
+	// partition then calls Borrow.
 	NotifyBorrower(context.Context, *NotifyBorrowerRequest) (*NotifyBorrowerResponse, error)
 	// Verify computes a replica's checksum right after it has applied the entry at index. The first
 	// response is empty and confirms that the callee is waiting for that entry. The second has the
@@ -640,7 +640,7 @@ type PeerServer interface {
 	// CountGroup counts a group's unsettled packets, after a read barrier.
 	CountGroup(context.Context, *CountGroupRequest) (*CountGroupResponse, error)
 	// MarkGroup returns once the partition has applied a seek or a purge. It may be repeated.
-	// Both need the same permission.
+	// A seek and a purge need the same permission.
 	MarkGroup(context.Context, *MarkGroupRequest) (*MarkGroupResponse, error)
 	// CountGroups counts the work of a namespace's groups.
 	CountGroups(context.Context, *CountGroupsRequest) (*CountGroupsResponse, error)
@@ -658,10 +658,10 @@ type PeerServer interface {
 	Inspect(context.Context, *InspectRequest) (*InspectResponse, error)
 	// ReadSamples returns the callee's figures of the last hour.
 	ReadSamples(context.Context, *ReadSamplesRequest) (*ReadSamplesResponse, error)
-	// Cancel is waystation.v1.Waystation.CancelPacket for a stored name. The callee must lead its partition.
+	// Cancel is like waystation.v1.Waystation.CancelPacket, but takes a stored name. The callee must lead the repository's partition.
 	Cancel(context.Context, *CancelRequest) (*CancelResponse, error)
-	// ConfirmScrub reports whether erased content has left the callee's files. It answers at once, and starts
-	// the removal if the callee would not start it by itself.
+	// ConfirmScrub reports whether erased content has been removed from the callee's files. It does not wait. It starts
+	// the removal if the callee would not start it automatically.
 	ConfirmScrub(context.Context, *ConfirmScrubRequest) (*ConfirmScrubResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.

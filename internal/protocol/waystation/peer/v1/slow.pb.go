@@ -24,7 +24,7 @@ const (
 
 type SlowPacketsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Namespace is not set for all namespaces.
+	// Namespace selects one namespace. If it is absent, all namespaces are selected.
 	Namespace     *uint32 `protobuf:"varint,1,opt,name=namespace,proto3,oneof" json:"namespace,omitempty"`
 	Group         uint32  `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"` // 0: all groups
 	Limit         uint32  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -85,7 +85,7 @@ func (x *SlowPacketsRequest) GetLimit() uint32 {
 
 type SlowPacketsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Packets has the slowest first.
+	// Packets is sorted by duration, slowest first.
 	Packets       []*v1.SlowPacket `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -25,9 +25,9 @@ type SendToStreamRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Stream is the id of a work stream over HTTP.
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
-	// Request is an encoded waystation.v1.WorkRequest, which nobody has checked yet.
+	// Request is an encoded waystation.v1.WorkRequest that has not been validated yet.
 	Request []byte `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
-	// Close, instead of a request, says that the worker sends no more.
+	// Close is set instead of request when the worker has finished sending.
 	Close         bool `protobuf:"varint,3,opt,name=close,proto3" json:"close,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -81,7 +81,7 @@ type StoredBytesResponse struct {
 	// Namespaces has the numbers of the limited namespaces that store anything, and bytes their sizes.
 	Namespaces []uint32 `protobuf:"varint,2,rep,packed,name=namespaces,proto3" json:"namespaces,omitempty"`
 	Bytes      []uint64 `protobuf:"varint,3,rep,packed,name=bytes,proto3" json:"bytes,omitempty"`
-	// Spare has those of the namespaces whose bytes include packets that can be evicted.
+	// Spare has an element for each listed namespace with packets that can be evicted.
 	Spare         []*SpareBytes `protobuf:"bytes,4,rep,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

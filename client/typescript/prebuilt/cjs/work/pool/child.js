@@ -10,7 +10,6 @@ const descendants_js_1 = require("./descendants.js");
 const native_js_1 = require("./native.js");
 const protocol_js_1 = require("./protocol.js");
 const tsx_js_1 = require("./tsx.js");
-/** The controllers of the current call's packets. */
 let controllers = [];
 function report(message) {
     if (node_worker_threads_1.parentPort === null)
@@ -25,14 +24,14 @@ async function load(url, name) {
     const handler = exported(name).find((f) => typeof f === "function");
     if (handler === undefined)
         throw new Error(`it exports no function as "${name}"`);
-    // The worker's copy of the OpenTelemetry API cannot be sent here, so the module exports its own.
+    // The handler's module must export the OpenTelemetry API, because the worker cannot pass its copy to another thread or process.
     const api = exported("tracing").find(api_js_1.isOpenTelemetry);
     return (input, span) => (api && span ? api.context.with((0, traceparent_js_1.contextOf)(api, (0, traceparent_js_1.parseTraceparent)(span)), () => handler(input)) : handler(input));
 }
 function remotePacket(data, index, controller) {
     const send = (message) => {
         if (controllers[index] === controller)
-            report(message); // else the call has ended
+            report(message); // messages from a call that has ended are dropped
     };
     return {
         ...data,
@@ -80,7 +79,7 @@ async function call(handler, data, batch, span) {
 }
 async function main([url = "", name = ""]) {
     if (node_worker_threads_1.parentPort === null) {
-        // A terminal or a supervisor may signal the whole process group. The worker decides when a handler ends.
+        // Ignore signals that a terminal or supervisor sends to the whole process group, because the worker decides when a handler ends.
         for (const signal of ["SIGINT", "SIGTERM"])
             process.on(signal, () => undefined);
         process.on("disconnect", () => {

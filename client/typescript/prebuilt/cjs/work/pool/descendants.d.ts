@@ -1,3 +1,3 @@
-/** Returns the processes below one, parents first. It finds them only on Linux. */
+/** Returns the ids of all descendants of a process, parents first. It works only on Linux. */
 export declare function descendants(pid: number): number[];
 export declare function killAll(pids: number[]): void;

@@ -2,10 +2,10 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.descendants = descendants;
 exports.killAll = killAll;
-// The programs that a handler has started must not run on beside its packet's next attempt. A process group would be
+// Finds and kills a handler's subprocesses, so that they do not run during the packet's next attempt. A process group would be
 // simpler, but would hide them from the terminal's and the supervisor's signals.
 const node_fs_1 = require("node:fs");
-/** Returns the processes below one, parents first. It finds them only on Linux. */
+/** Returns the ids of all descendants of a process, parents first. It works only on Linux. */
 function descendants(pid) {
     const children = (unlessGone(() => (0, node_fs_1.readdirSync)(`/proc/${pid}/task`)) ?? [])
         .flatMap((thread) => unlessGone(() => (0, node_fs_1.readFileSync)(`/proc/${pid}/task/${thread}/children`, "utf8").match(/\d+/g)) ?? [])

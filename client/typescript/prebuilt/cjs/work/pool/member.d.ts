@@ -7,7 +7,7 @@ export interface Child {
     /** Emits "message", "error" and "exit". */
     events: EventEmitter;
     send(command: Command): void;
-    /** A process that is busy takes the programs that it has started with it. */
+    /** Kills the thread or process. If `busy` is true, the subprocesses of a process are killed too. */
     kill(busy: boolean): void;
 }
 /** Returns the file that each thread or process runs. */

@@ -20,7 +20,7 @@ function childProgram() {
         return (0, node_url_1.fileURLToPath)(native_js_1.ownUrl.replace(/native\.js$/, "child.js"));
     throw (0, errors_js_1.invalid)("handler", "waystation/pool starts a file of its own, so it cannot be bundled: mark it as external (--external:waystation/pool), and ship the package");
 }
-/** Returns the flags of Node.js, such as a loader, without those that replace the program or take the debugger's port. */
+/** Returns the Node.js flags that a child inherits. It omits flags that would replace the child's program or reuse the debugger's port. */
 function inheritedFlags() {
     const hasValue = /^(-e|-p|-pe|--eval|--print|--input-type|--inspect-port)$/;
     return process.execArgv.filter((flag, i, flags) => !hasValue.test(flag) && !hasValue.test(flags[i - 1] ?? "") && !/^--(inspect|(eval|print|input-type)=)/.test(flag));
@@ -135,7 +135,7 @@ exports.Member = Member;
 function unpackValue(value) {
     return "error" in value ? (0, protocol_js_1.unpackError)(value.error) : value.result;
 }
-/** The content is copied, because cloning a view would clone the whole frame. */
+/** Returns a packet's plain fields. The content is copied, because cloning a view would clone the whole underlying buffer. */
 function dataOf(packet) {
     const { repo, baseRepo, sequence, key, attempt, leaseToken, id, kind, metadata, priority, traceparent } = packet;
     const { createdAt, acceptedAt, cost, depth, superseded, supersededMetadata, redriveOf, suspect } = packet;

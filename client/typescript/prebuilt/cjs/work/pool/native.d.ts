@@ -1,3 +1,3 @@
-/** In a bundle it names the bundle, or is undefined. */
+/** The URL of this module. In a bundle, it is the bundle's URL or undefined. */
 export declare const ownUrl: string | undefined;
 export declare const importModule: (url: string) => Promise<unknown>;

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-// A thread in each process of a pool, because a handler that hangs would not notice that its worker was killed.
+// Kills a pool process when its parent has died. This runs in a separate thread, because a handler may block the main thread.
 const node_worker_threads_1 = require("node:worker_threads");
 const descendants_js_1 = require("./descendants.js");
 setInterval(() => {

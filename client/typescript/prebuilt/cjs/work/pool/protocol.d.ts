@@ -1,5 +1,5 @@
 import type { NextOptions, PacketData } from "../packet.js";
-/** A message from the worker to one of its threads or processes. `index` counts the packets of the current call. */
+/** A message from the worker to one of its threads or processes. `index` selects a packet of the current call. */
 export type Command = {
     type: "call";
     packets: PacketData[];

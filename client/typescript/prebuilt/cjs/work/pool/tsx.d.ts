@@ -1,2 +1,2 @@
-/** Registers tsx in this thread if the program runs under it. On older versions of Node.js, tsx leaves out worker threads. */
+/** Registers the tsx loader in this thread if the program uses tsx. On older versions of Node.js, threads do not inherit the loader. */
 export declare function inheritTsx(): Promise<void>;

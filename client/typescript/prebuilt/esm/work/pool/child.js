@@ -8,7 +8,6 @@ import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
 import { packError, unpackError } from "./protocol.js";
 import { inheritTsx } from "./tsx.js";
-/** The controllers of the current call's packets. */
 let controllers = [];
 function report(message) {
     if (parentPort === null)
@@ -23,14 +22,14 @@ async function load(url, name) {
     const handler = exported(name).find((f) => typeof f === "function");
     if (handler === undefined)
         throw new Error(`it exports no function as "${name}"`);
-    // The worker's copy of the OpenTelemetry API cannot be sent here, so the module exports its own.
+    // The handler's module must export the OpenTelemetry API, because the worker cannot pass its copy to another thread or process.
     const api = exported("tracing").find(isOpenTelemetry);
     return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
 function remotePacket(data, index, controller) {
     const send = (message) => {
         if (controllers[index] === controller)
-            report(message); // else the call has ended
+            report(message); // messages from a call that has ended are dropped
     };
     return {
         ...data,
@@ -78,7 +77,7 @@ async function call(handler, data, batch, span) {
 }
 async function main([url = "", name = ""]) {
     if (parentPort === null) {
-        // A terminal or a supervisor may signal the whole process group. The worker decides when a handler ends.
+        // Ignore signals that a terminal or supervisor sends to the whole process group, because the worker decides when a handler ends.
         for (const signal of ["SIGINT", "SIGTERM"])
             process.on(signal, () => undefined);
         process.on("disconnect", () => {

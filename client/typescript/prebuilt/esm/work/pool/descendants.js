@@ -1,7 +1,7 @@
-// The programs that a handler has started must not run on beside its packet's next attempt. A process group would be
+// Finds and kills a handler's subprocesses, so that they do not run during the packet's next attempt. A process group would be
 // simpler, but would hide them from the terminal's and the supervisor's signals.
 import { readdirSync, readFileSync } from "node:fs";
-/** Returns the processes below one, parents first. It finds them only on Linux. */
+/** Returns the ids of all descendants of a process, parents first. It works only on Linux. */
 export function descendants(pid) {
     const children = (unlessGone(() => readdirSync(`/proc/${pid}/task`)) ?? [])
         .flatMap((thread) => unlessGone(() => readFileSync(`/proc/${pid}/task/${thread}/children`, "utf8").match(/\d+/g)) ?? [])

@@ -14,7 +14,7 @@ export function childProgram() {
         return fileURLToPath(ownUrl.replace(/native\.js$/, "child.js"));
     throw invalid("handler", "waystation/pool starts a file of its own, so it cannot be bundled: mark it as external (--external:waystation/pool), and ship the package");
 }
-/** Returns the flags of Node.js, such as a loader, without those that replace the program or take the debugger's port. */
+/** Returns the Node.js flags that a child inherits. It omits flags that would replace the child's program or reuse the debugger's port. */
 function inheritedFlags() {
     const hasValue = /^(-e|-p|-pe|--eval|--print|--input-type|--inspect-port)$/;
     return process.execArgv.filter((flag, i, flags) => !hasValue.test(flag) && !hasValue.test(flags[i - 1] ?? "") && !/^--(inspect|(eval|print|input-type)=)/.test(flag));
@@ -128,7 +128,7 @@ export class Member {
 function unpackValue(value) {
     return "error" in value ? unpackError(value.error) : value.result;
 }
-/** The content is copied, because cloning a view would clone the whole frame. */
+/** Returns a packet's plain fields. The content is copied, because cloning a view would clone the whole underlying buffer. */
 function dataOf(packet) {
     const { repo, baseRepo, sequence, key, attempt, leaseToken, id, kind, metadata, priority, traceparent } = packet;
     const { createdAt, acceptedAt, cost, depth, superseded, supersededMetadata, redriveOf, suspect } = packet;

@@ -1,4 +1,4 @@
-// A thread in each process of a pool, because a handler that hangs would not notice that its worker was killed.
+// Kills a pool process when its parent has died. This runs in a separate thread, because a handler may block the main thread.
 import { workerData as parentPid } from "node:worker_threads";
 import { descendants, killAll } from "./descendants.js";
 setInterval(() => {
