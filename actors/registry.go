@@ -1,6 +1,8 @@
 package actors
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -142,9 +144,7 @@ func (g *actorRegistry) stopAll(refusal *refuse.Refusal) {
 		s := &g.shards[i]
 		s.mu.Lock()
 		s.open = false
-		for r := range s.repos.All() {
-			all = append(all, r)
-		}
+		all = slices.AppendSeq(all, s.repos.All())
 		s.mu.Unlock()
 	}
 	for _, r := range all {
@@ -193,9 +193,7 @@ func (g *actorRegistry) listParked(dst []string) []string {
 	for i := range g.shards {
 		s := &g.shards[i]
 		s.mu.Lock()
-		for repo := range s.parked {
-			dst = append(dst, repo)
-		}
+		dst = slices.AppendSeq(dst, maps.Keys(s.parked))
 		s.mu.Unlock()
 	}
 	return dst

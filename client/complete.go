@@ -115,8 +115,7 @@ func (p *publisher) giveUp(old func(*pendingPacket) bool) {
 
 // failAll fails all queued packets with an error that no retry can fix.
 func (p *publisher) failAll(err error) {
-	var e *Error
-	_ = errors.As(err, &e)
+	e, _ := errors.AsType[*Error](err)
 	p.giveUp(func(pkt *pendingPacket) bool {
 		pkt.lastRefusal = e
 		return true

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,10 +63,7 @@ func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error)
 	if len(targets) == 0 {
 		return nil, errors.New("no target: give at least one address as host:port")
 	}
-	n := cfg.connections
-	if n == 0 {
-		n = len(targets)
-	}
+	n := cmp.Or(cfg.connections, len(targets))
 	connSets, nodes := make([]*connSet, n), nearby.New(targets, cfg.probeOptions)
 	for i := range connSets {
 		connSets[i] = &connSet{
@@ -175,9 +173,6 @@ func (cs *connSet) address(target int) string {
 	defer cs.mu.Unlock()
 	return cs.targets[target]
 }
-
-// isSeed reports whether addr was passed to Dial.
-func (cs *connSet) isSeed(addr string) bool { return slices.Contains(cs.seeds, addr) }
 
 // markFailed moves on to the next target, unless another user of the set already has.
 func (cs *connSet) markFailed(target int) {

@@ -152,11 +152,10 @@ func RetryAfter(err error, delay time.Duration) error {
 
 // retryDelayOf returns the delay of the outermost RetryAfter in err, clamped to the valid range.
 func retryDelayOf(err error) time.Duration {
-	var r *retryAfterError
-	if !errors.As(err, &r) {
-		return 0
+	if r, ok := errors.AsType[*retryAfterError](err); ok {
+		return min(max(r.after, 0), maxRetryAfter)
 	}
-	return min(max(r.after, 0), maxRetryAfter)
+	return 0
 }
 
 type unchargedError struct{ error }

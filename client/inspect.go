@@ -63,8 +63,7 @@ func (c *Client) lookup(ctx context.Context, req *waystationv1.LookupPacketReque
 	}
 	info := &PacketInfo{Sequence: resp.GetSequence(), UnorderedRepoID: resp.GetUnorderedRepoId()}
 	if resp.GetPacket() != nil {
-		p := storedFrom(resp.GetPacket())
-		info.Packet = &p
+		info.Packet = new(storedFrom(resp.GetPacket()))
 	}
 	for _, g := range resp.GetGroups() {
 		info.Groups = append(info.Groups, PacketState{

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -56,7 +57,7 @@ type nodeStream struct {
 func (p *publisher) streamTo(addr string) *nodeStream {
 	s := p.streams[addr]
 	if s == nil {
-		s = &nodeStream{p: p, addr: addr, isSeed: p.conns.isSeed(addr), wakeup: make(chan struct{}, 1)}
+		s = &nodeStream{p: p, addr: addr, isSeed: slices.Contains(p.conns.seeds, addr), wakeup: make(chan struct{}, 1)}
 		p.streams[addr] = s
 	}
 	return s

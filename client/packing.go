@@ -25,8 +25,6 @@ type packingSupport struct {
 	waited  bool // the sender has already waited for the first response; only the sender uses this field
 }
 
-func newPackingSupport() *packingSupport { return &packingSupport{known: make(chan struct{})} }
-
 // learn records whether the stream's node accepts packed packets. It is called after each response.
 func (p *packingSupport) learn(stream grpc.ClientStream) {
 	p.once.Do(func() {

@@ -76,7 +76,7 @@ func (s *nodeStream) serve() (answered bool, err error) {
 	watchdog := s.startWatchdog(cancel)
 	defer watchdog.Stop()
 	var recvErr error
-	broken, packing := make(chan struct{}), newPackingSupport()
+	broken, packing := make(chan struct{}), &packingSupport{known: make(chan struct{})}
 	go func() {
 		defer close(broken)
 		answered, recvErr = s.receive(stream, packing)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -21,8 +22,7 @@ func fromStatus(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	var own *Error
-	if errors.As(err, &own) || errors.Is(err, ErrClosed) {
+	if _, own := errors.AsType[*Error](err); own || errors.Is(err, ErrClosed) {
 		return err
 	}
 	st := status.Convert(err)
@@ -43,9 +43,7 @@ func (e *Error) applyDetail(d any) {
 		}
 	case *errdetails.ErrorInfo:
 		// The relay's own codes, for which gRPC has no equivalent: STALE_LEASE, FENCED.
-		if d.GetReason() != "" {
-			e.Code = d.GetReason()
-		}
+		e.Code = cmp.Or(d.GetReason(), e.Code)
 	case *waystationv1.Error:
 		*e = *errorFromProto(d)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
 )
@@ -23,12 +24,8 @@ const divergenceVersion = 1
 // appendDivergence encodes the record: version u8, then as uvarints the replica id, From, MayStartEarlier (1
 // or 0), Commit, Last, Leader and Term.
 func appendDivergence(b []byte, id storage.ReplicaID, c *DivergenceError) []byte {
-	before := uint64(0)
-	if c.MayStartEarlier {
-		before = 1
-	}
 	b = append(b, divergenceVersion)
-	for _, v := range []uint64{uint64(id), c.From, before, c.Commit, c.Last, uint64(c.Leader), c.Term} {
+	for _, v := range []uint64{uint64(id), c.From, enum.Bit[uint64](c.MayStartEarlier), c.Commit, c.Last, uint64(c.Leader), c.Term} {
 		b = binary.AppendUvarint(b, v)
 	}
 	return b

@@ -12,6 +12,5 @@ import (
 // return EAGAIN or EACCES for that. EACCES in an os.PathError is different: the file could not be
 // opened.
 func isLockHeld(err error) bool {
-	var opening *os.PathError
-	return errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.EACCES) && !errors.As(err, &opening)
+	return errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.EACCES) && !errors.As(err, new(*os.PathError))
 }

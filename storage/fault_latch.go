@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -55,10 +56,7 @@ func (f *faultLatch) Arm() error {
 // FaultOr returns the fault if there is one, and err otherwise. Pebble's errors after a fault are
 // less informative than the fault.
 func (f *faultLatch) FaultOr(err error) error {
-	if fault := f.Get(); fault != nil {
-		return fault
-	}
-	return err
+	return cmp.Or(f.Get(), err)
 }
 
 // Set records err as the store's fault and calls the fatal callback, unless a fault is already recorded. It

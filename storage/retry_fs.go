@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -205,12 +206,7 @@ func (f *retryFile) readByBlock(p []byte, off int64) (n int, bad []int64, end er
 func (f *retryFile) allKnownLost(blocks []int64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, b := range blocks {
-		if !f.lostBlocks[b] {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(blocks, func(b int64) bool { return !f.lostBlocks[b] })
 }
 
 func (f *retryFile) markLost(blocks []int64) {

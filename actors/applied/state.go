@@ -61,7 +61,7 @@ type State struct {
 func Open(id repository.PartitionID, db *storage.State, cfg Config) (*State, error) {
 	m, err := repository.New(id, Reader(db), cfg.Machine)
 	loadErr := err
-	if isDamage(err) {
+	if errors.As(err, new(*repository.CorruptError)) || errors.Is(err, storage.ErrCorrupt) {
 		m, err = repository.New(id, Reader(emptyReader{}), cfg.Machine)
 	}
 	if err != nil {
@@ -71,11 +71,6 @@ func Open(id repository.PartitionID, db *storage.State, cfg Config) (*State, err
 	s.lower, s.upper = m.KeyRange()
 	s.lastErase.Store(m.LastErase())
 	return s, nil
-}
-
-func isDamage(err error) bool {
-	var record *repository.CorruptError
-	return errors.As(err, &record) || errors.Is(err, storage.ErrCorrupt)
 }
 
 // ID is the partition's number.

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/waystation/waystation/actors/lease"
@@ -72,9 +73,7 @@ func (cb *commandBatch) markDead(from int, seq repository.Seq) {
 // replyFinished turns cb.finished into replies. Settlements that the end of the lease overtook are
 // refused with why, or with refusedAfterLeaseEnd if why is nil. The others took effect.
 func (cb *commandBatch) replyFinished(l *openLease, why *refuse.Refusal) {
-	if why == nil {
-		why = refusedAfterLeaseEnd
-	}
+	why = cmp.Or(why, refusedAfterLeaseEnd)
 	for _, a := range cb.finished {
 		refusal := why
 		if !a.LeaseEnded {

@@ -56,7 +56,7 @@ func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 		service: d, id: cfg.ID, windows: make([]atomic.Pointer[readyWindow], len(d.leaders)), sessions: map[string]*session{},
 	}
 	g.limiter.g = g
-	g.variants = newVariantRouter(g)
+	g.variants = &variantRouter{g: g, presence: map[string]*variantPresence{}, matched: map[string]struct{}{}}
 	g.setConfig(&cfg)
 	return g
 }
@@ -92,7 +92,7 @@ func (g *consumerGroup) acquireSession(name string, resumable bool) *session {
 	if s == nil {
 		s = &session{g: g, name: name, named: name != "" && resumable}
 		if name == "" {
-			s.name = randomName()
+			s.name = AnonymousName()
 		}
 		s.worker = g.service.workers.acquire(workerKey{g.id, s.name}, g.cfg.Load().Name, !s.named)
 		g.sessions[s.name] = s
@@ -101,9 +101,9 @@ func (g *consumerGroup) acquireSession(name string, resumable bool) *session {
 	return s
 }
 
-// randomName returns a session name that cannot be guessed. The prefix distinguishes it from
+// AnonymousName returns a session name that cannot be guessed. The prefix distinguishes it from
 // workers' names in listings.
-func randomName() string {
+func AnonymousName() string {
 	var b [12]byte
 	_, _ = rand.Read(b[:]) // documented never to fail
 	return "anonymous-" + hex.EncodeToString(b[:])

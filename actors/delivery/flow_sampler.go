@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -103,9 +104,7 @@ func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 			f.sampleLimits(g.id, s)
 		}
 	}
-	for _, g := range s.groups {
-		out.Groups = append(out.Groups, g)
-	}
+	out.Groups = slices.AppendSeq(out.Groups, maps.Values(s.groups))
 	return out
 }
 

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/waystation/waystation/actors"
@@ -42,9 +43,7 @@ const (
 // waitsForWalk reports whether an empty window of a walking group must not count as loaded yet. The
 // caller holds the leader's lock.
 func (w *readyWindow) waitsForWalk(nowMs int64) bool {
-	if w.walkWaitEndMs == 0 {
-		w.walkWaitEndMs = nowMs + maxWalkWaitMs
-	}
+	w.walkWaitEndMs = cmp.Or(w.walkWaitEndMs, nowMs+maxWalkWaitMs)
 	if w.loaded.Load() || nowMs >= w.walkWaitEndMs {
 		return false
 	}

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -53,9 +54,7 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 	if wait > maxPullWait {
 		return nil, refuse.Invalid("wait_ms", "must be at most "+maxPullWait.String())
 	}
-	if cfg.Max == 0 {
-		cfg.Max = defaultPull
-	}
+	cfg.Max = cmp.Or(cfg.Max, defaultPull)
 	opening, cancel := context.WithTimeout(ctx, wait+groupCreationWait)
 	defer cancel()
 	h, err := d.connect(opening, SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Description: cfg.Description(), Variant: cfg.Variant, MustExist: cfg.MustExist}, true)

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"unicode/utf8"
 
@@ -117,9 +118,7 @@ func (d *Service) connect(ctx context.Context, cfg SessionConfig, pull bool) (*C
 		return nil, refuse.OrUnavailable(err)
 	}
 	group := g.cfg.Load()
-	if cfg.LeaseMs == 0 {
-		cfg.LeaseMs = uint32(group.LeaseMs)
-	}
+	cfg.LeaseMs = cmp.Or(cfg.LeaseMs, uint32(group.LeaseMs))
 	if cfg.MaxBatch == 0 || uint64(cfg.MaxBatch) > group.MaxBatch {
 		cfg.MaxBatch = uint32(group.MaxBatch)
 	}

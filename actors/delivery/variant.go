@@ -58,10 +58,6 @@ type variantPresence struct {
 	until     time.Duration // the variant counts as present until then, even without workers
 }
 
-func newVariantRouter(g *consumerGroup) *variantRouter {
-	return &variantRouter{g: g, presence: map[string]*variantPresence{}, matched: map[string]struct{}{}}
-}
-
 // inShare reports whether the hash of the repository's name is in the variant's share. Each variant
 // has its own seed, and raising a share only adds repositories.
 func (r *variantRoute) inShare(repo string) bool {
@@ -152,10 +148,7 @@ func (v *variantRouter) refresh() {
 // caller holds v.mu.
 func (v *variantRouter) isPresent(name string) bool {
 	p := v.presence[name]
-	if p == nil {
-		return false
-	}
-	return p.connected > p.silent || v.g.service.mono() < p.until
+	return p != nil && (p.connected > p.silent || v.g.service.mono() < p.until)
 }
 
 // addSilent adds n, which may be negative, to the variant's silent workers.

@@ -35,7 +35,7 @@ func (f *Facts) limitStatus() (s Status, ok bool) {
 	case x.Resource == repository.ResourceTrials:
 		s = f.heldStatus()
 	case x.Resource == repository.ResourceSlots:
-		s.Reason, s.Text = MaxInFlight, fmt.Sprintf("the group's limit of %s in flight is reached", plural(g.MaxInFlight, "packet", "packets"))
+		s.Reason, s.Text = MaxInFlight, fmt.Sprintf("the group's limit of %s in flight is reached", Plural(g.MaxInFlight, "packet", "packets"))
 		s.Remedy = formatCommand("group set", g.Name, fmt.Sprint("--max-in-flight ", min(2*g.MaxInFlight, maxCount)))
 	case x.Resource == repository.ResourceCost:
 		per := formatPeriod(g.BudgetPeriodMs)

@@ -155,12 +155,12 @@ func (f *Facts) emptyStatus() Status {
 	}
 	return Status{
 		Reason: DeadLetters, SinceMs: first.AtMs, Remedy: f.deadCommand("list"),
-		Text: fmt.Sprintf("nothing waits, but the repository has %s. First dead letter: %s", plural(count.Dead, "dead letter", "dead letters"), formatDeadLetter(first, f.expiryText())),
+		Text: fmt.Sprintf("nothing waits, but the repository has %s. First dead letter: %s", Plural(count.Dead, "dead letter", "dead letters"), formatDeadLetter(first, f.expiryText())),
 	}
 }
 
 func (f *Facts) parkedText() string {
-	return fmt.Sprintf("%s parked among the dead letters. First dead letter: %s", plural(f.Lane.Count.Parked, "packet is", "packets are"), formatDeadLetter(&f.Lane.DeadLetter, ""))
+	return fmt.Sprintf("%s parked among the dead letters. First dead letter: %s", Plural(f.Lane.Count.Parked, "packet is", "packets are"), formatDeadLetter(&f.Lane.DeadLetter, ""))
 }
 
 // skippedText says which packets a group never gets because of its start. Its cursors look as if it
@@ -273,17 +273,17 @@ func (f *Facts) noWorkerStatus(n workerCounts, variant string) Status {
 	switch v := &f.Group.Variant; {
 	case n.unresponsive > 0:
 		s.Reason, s.Remedy = Unresponsive, f.workersCommand()
-		s.Text = plural(n.unresponsive, "worker is", "workers are") + " connected, but no heartbeats arrive"
+		s.Text = Plural(n.unresponsive, "worker is", "workers are") + " connected, but no heartbeats arrive"
 	case n.breakerOpen > 0:
-		s.Text, s.Remedy = plural(n.breakerOpen, "worker has", "workers have")+" paused with an open circuit breaker, because several packets failed in a row", f.workersCommand()
+		s.Text, s.Remedy = Plural(n.breakerOpen, "worker has", "workers have")+" paused with an open circuit breaker, because several packets failed in a row", f.workersCommand()
 	case n.draining > 0:
-		s.Text = plural(n.draining, "worker is", "workers are") + " draining, and no other worker takes packets"
+		s.Text = Plural(n.draining, "worker is", "workers are") + " draining, and no other worker takes packets"
 	case variant != "":
 		s.Text = fmt.Sprintf("the workers of variant %q have left; stable workers take over unless they return", variant)
 	case v.Stopped != "" && f.InVariant:
 		s.Reason, s.Text = VariantStopped, stoppedVariantText(v)+", and there is no stable worker"
 	case n.otherVariant > 0:
-		s.Text = "no stable worker: " + plural(n.otherVariant, "worker belongs", "workers belong") + " to a variant that does not get this repository"
+		s.Text = "no stable worker: " + Plural(n.otherVariant, "worker belongs", "workers belong") + " to a variant that does not get this repository"
 	}
 	return s
 }

@@ -35,7 +35,7 @@ func WithoutErrors(reason Reason, text string, failed bool) string {
 
 // formatDeadLetter returns a text with three parts: why the packet became a dead letter, the given effect, and the last error.
 func formatDeadLetter(x *repository.DeadLetter, effect string) string {
-	times := plural(int(x.Attempts), "time", "times")
+	times := Plural(int(x.Attempts), "time", "times")
 	cause := map[repository.Reason]string{
 		repository.ReasonAttempts: "failed " + times, repository.ReasonPoison: "was not finished within its lease " + times,
 		repository.ReasonRejected: "was rejected by a worker", repository.ReasonParked: "was parked behind a failed packet",
@@ -55,7 +55,8 @@ func formatWorker(w repository.Worker) string {
 	return w.Name + " version " + w.Version
 }
 
-func plural[N int | uint64](n N, one, many string) string {
+// Plural formats a number with the words that agree with it, as in "2 workers are".
+func Plural[N int | uint32 | uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}

@@ -125,9 +125,7 @@ func Invalid(field, message string) *Refusal {
 // OrUnavailable turns err into a retriable UNAVAILABLE refusal. It returns a refusal or a context's
 // error unchanged. err must not be nil.
 func OrUnavailable(err error) error {
-	var r *Refusal
-	switch {
-	case errors.As(err, &r), errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	if errors.As(err, new(*Refusal)) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	return &Refusal{Code: CodeUnavailable, RetryAfter: RetrySoon, Message: err.Error()}
@@ -135,8 +133,7 @@ func OrUnavailable(err error) error {
 
 // OrInternal turns err into an INTERNAL refusal. It returns nil or a refusal unchanged.
 func OrInternal(err error) error {
-	var r *Refusal
-	if err == nil || errors.As(err, &r) {
+	if _, refused := errors.AsType[*Refusal](err); err == nil || refused {
 		return err
 	}
 	return &Refusal{Code: CodeInternal, Message: err.Error()}

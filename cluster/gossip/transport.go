@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,10 +90,7 @@ func listen(at netip.AddrPort, logger *log.Logger) (*memberlist.NetTransport, er
 
 // advertiseAddress returns the address at which other nodes reach this node.
 func advertiseAddress(c Config, port int) (netip.AddrPort, error) {
-	addr, p := c.Advertise.Addr(), c.Advertise.Port()
-	if p == 0 {
-		p = uint16(port)
-	}
+	addr, p := c.Advertise.Addr(), cmp.Or(c.Advertise.Port(), uint16(port))
 	if !addr.IsValid() || addr.IsUnspecified() {
 		addr = c.Bind.Addr()
 	}

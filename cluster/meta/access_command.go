@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -60,7 +61,7 @@ func (c *NoteAccessUse) kind() uint8 { return kindNoteAccessUse }
 func (c *PutAccess) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(appendName(append(b, version1), c.Name), c.ID)
 	b = binary.BigEndian.AppendUint32(b, c.Version)
-	return appendBytes(append(b, boolByte(c.NewID)), c.Data)
+	return appendBytes(append(b, enum.Bit[byte](c.NewID)), c.Data)
 }
 
 func (c *NoteAccessUse) append(b []byte) []byte {

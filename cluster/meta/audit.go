@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
@@ -79,7 +80,7 @@ func scanAudit(r storage.Reader, from AuditSeq, visit func(AuditSeq, AuditRecord
 }
 
 func (q AuditQueue) append(b []byte) []byte {
-	return append(binary.BigEndian.AppendUint32(b, uint32(q.Namespace)), boolByte(q.Summary))
+	return append(binary.BigEndian.AppendUint32(b, uint32(q.Namespace)), enum.Bit[byte](q.Summary))
 }
 
 func (q AuditQueue) limit() uint64 {

@@ -43,13 +43,6 @@ func (d *decoder) u8InRange(from, to byte) byte {
 
 func (d *decoder) bool() bool { return d.u8InRange(0, 1) == 1 }
 
-func boolByte(b bool) byte {
-	if b {
-		return 1
-	}
-	return 0
-}
-
 func (d *decoder) id() (id [16]byte) {
 	copy(id[:], d.Take(uint64(len(id))))
 	return id

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -93,7 +94,7 @@ func (c *SetMap) append(b []byte) []byte {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(g.Replicas)))
 		for _, r := range g.Replicas {
 			b = binary.BigEndian.AppendUint64(b, uint64(r.Replica))
-			b = append(append(b, r.Node[:]...), byte(r.Role), boolByte(r.Leader))
+			b = append(append(b, r.Node[:]...), byte(r.Role), enum.Bit[byte](r.Leader))
 		}
 	}
 	return b
@@ -119,7 +120,7 @@ func (c *ReportRaftGroup) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint32(append(b, version1), uint32(c.Group))
 	b = binary.BigEndian.AppendUint64(b, c.Version)
 	b = binary.BigEndian.AppendUint64(b, c.Term)
-	return appendReplicas(appendReplicas(append(b, boolByte(c.Joint)), c.Voters), c.Learners)
+	return appendReplicas(appendReplicas(append(b, enum.Bit[byte](c.Joint)), c.Voters), c.Learners)
 }
 
 func readReportRaftGroup(d *decoder) Command {

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -70,9 +71,7 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	if !how.Cluster.IsZero() {
 		c.ID = how.Cluster
 	}
-	if how.Name != "" {
-		c.Name = how.Name
-	}
+	c.Name = cmp.Or(how.Name, c.Name)
 	c.NextReplica += replicaIDGap
 	nextID := c.NextGroup
 	c.NextGroup += groupIDGap
@@ -84,9 +83,7 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	b.addReplicas()
 	n := how.Node
 	n.State, n.ChangedMs = NodeActive, how.NowMs
-	if n.JoinedMs == 0 {
-		n.JoinedMs = how.NowMs
-	}
+	n.JoinedMs = cmp.Or(n.JoinedMs, how.NowMs)
 	if err := n.validate(); err != nil {
 		return RebootstrapResult{}, err
 	}

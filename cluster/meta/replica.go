@@ -80,7 +80,7 @@ func (p *Placement) Moving() bool { return !p.MatchesMap || p.ReportedVersion !=
 func replicaRecord(r Replica) Record {
 	b := binary.BigEndian.AppendUint32([]byte{version1}, uint32(r.Group))
 	b = append(b, r.Node[:]...)
-	return Record{replicaKey(r.ID), append(b, byte(r.Role), boolByte(r.Leader), byte(r.State))}
+	return Record{replicaKey(r.ID), append(b, byte(r.Role), enum.Bit[byte](r.Leader), byte(r.State))}
 }
 
 func replicaKey(id storage.ReplicaID) []byte {
@@ -102,7 +102,7 @@ func placementRecord(p Placement) Record {
 	b := binary.BigEndian.AppendUint64([]byte{version1}, p.Version)
 	b = binary.BigEndian.AppendUint64(b, p.Term)
 	b = binary.BigEndian.AppendUint64(b, p.ReportedVersion)
-	b = appendReplicas(append(b, boolByte(p.MatchesMap)), p.Voters)
+	b = appendReplicas(append(b, enum.Bit[byte](p.MatchesMap)), p.Voters)
 	return Record{binary.BigEndian.AppendUint32(tablePrefix(tablePlacement), uint32(p.Group)), b}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
 )
@@ -36,7 +37,7 @@ func viewOf(replicas string, reported ...storage.ReplicaID) *View {
 func wordsOf(v *View) string {
 	var words []string
 	for _, r := range v.Replicas {
-		words = append(words, fmt.Sprintf("%d%c%c%s", r.Node[0], " LV"[r.Role], " wlber"[r.State], "*"[:boolByte(r.Leader)]))
+		words = append(words, fmt.Sprintf("%d%c%c%s", r.Node[0], " LV"[r.Role], " wlber"[r.State], "*"[:enum.Bit[byte](r.Leader)]))
 	}
 	return strings.Join(words, " ")
 }

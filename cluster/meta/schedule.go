@@ -3,6 +3,8 @@ package meta
 import (
 	"bytes"
 	"encoding/binary"
+
+	"github.com/waystation/waystation/internal/enum"
 )
 
 const (
@@ -45,7 +47,7 @@ func scheduleRecord(s *Schedule) Record {
 	b = binary.BigEndian.AppendUint32(b, s.Version)
 	b = binary.BigEndian.AppendUint64(b, uint64(s.SinceMs))
 	b = binary.BigEndian.AppendUint16(b, s.Partition)
-	b = binary.BigEndian.AppendUint16(append(b, boolByte(s.Moving)), s.From)
+	b = binary.BigEndian.AppendUint16(append(b, enum.Bit[byte](s.Moving)), s.From)
 	b = appendName(binary.BigEndian.AppendUint64(b, uint64(s.LastMs)), s.LastLocal)
 	return Record{scheduleKey(s.Name), appendBytes(b, s.Definition)}
 }

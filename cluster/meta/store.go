@@ -175,10 +175,7 @@ func (s *Store) Await(ctx context.Context, ok func(*View) bool) {
 		s.mu.Lock()
 		changed := s.viewChanged // read before the view, so that no later change is missed
 		s.mu.Unlock()
-		if ok(s.View()) {
-			return
-		}
-		if !cadence.Receive(ctx, changed) {
+		if ok(s.View()) || !cadence.Receive(ctx, changed) {
 			return
 		}
 	}

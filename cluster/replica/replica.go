@@ -178,7 +178,7 @@ func (r *Replica) step(m *pb.Message) error {
 	if r.heldAtStart {
 		return fmt.Errorf("step message from replica %d: %w", m.GetFrom(), errHeld)
 	}
-	r.markHeard(m.GetFrom())
+	r.lastHeard[m.GetFrom()] = r.ticks
 	r.markLeaderHeard(m)
 	r.joinElection(m)
 	if r.giveWay(m) || r.jumpTermBeforeCandidacy(m) {
@@ -202,8 +202,6 @@ func (r *Replica) step(m *pb.Message) error {
 	}
 	return nil
 }
-
-func (r *Replica) markHeard(from uint64) { r.lastHeard[from] = r.ticks }
 
 // active reports whether a replica has sent a message within the last election timeout.
 func (r *Replica) active(id uint64) bool {

@@ -64,6 +64,5 @@ func tlsState(c net.Conn) *tls.ConnectionState {
 	if !ok {
 		return nil
 	}
-	state := s.ConnectionState()
-	return &state
+	return new(s.ConnectionState())
 }

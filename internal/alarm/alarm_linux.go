@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"syscall"
@@ -36,10 +37,7 @@ func (a *Alarm) Set(d time.Duration) error {
 	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))} // 0 would disarm the timer
 	var set error
 	err := a.raw.Control(func(fd uintptr) { set = unix.TimerfdSettime(int(fd), 0, &spec, nil) })
-	if err == nil {
-		err = set
-	}
-	if err != nil {
+	if err = cmp.Or(err, set); err != nil {
 		return fmt.Errorf("set an alarm: %w", err)
 	}
 	return nil

@@ -12,7 +12,7 @@ func Name[T ~uint8 | ~int](v T, kind string, names []string) string {
 }
 
 // Bit returns 1 for true and 0 for false.
-func Bit[T ~int | ~int32 | ~int64](b bool) T {
+func Bit[T ~int | ~int32 | ~int64 | ~uint8 | ~uint64 | ~float64](b bool) T {
 	if b {
 		return 1
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/waystation/waystation/internal/cadence"
 )
 
 const (
@@ -55,10 +57,7 @@ func watchHangups(ctx context.Context, signals <-chan os.Signal, notify chan<- s
 		case <-poll:
 		case <-signals:
 			signalledAt = time.Now()
-			select {
-			case notify <- struct{}{}:
-			default:
-			}
+			cadence.Wake(notify)
 		}
 		if attached && !hasTerminal() {
 			attached, closedAt = false, time.Now()

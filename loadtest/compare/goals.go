@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,9 +93,7 @@ func writeGoals(b *strings.Builder, m *measured) {
 			cells = slices.Delete(cells, 1, 2)
 		}
 		for i := range cells {
-			if cells[i] == "" {
-				cells[i] = "–"
-			}
+			cells[i] = cmp.Or(cells[i], "–")
 		}
 		fmt.Fprintf(b, "| %s |\n", strings.Join(cells, " | "))
 	}

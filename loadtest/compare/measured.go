@@ -20,9 +20,9 @@ type measured struct {
 // disk returns the medians of the disk's speeds.
 func (m *measured) disk() disk.Speed {
 	return disk.Speed{
-		Write: median(m.speeds, func(s disk.Speed) float64 { return s.Write }),
-		Read:  median(m.speeds, func(s disk.Speed) float64 { return s.Read }),
-		Sync:  time.Duration(median(m.speeds, func(s disk.Speed) float64 { return float64(s.Sync) })),
+		Write: report.MedianOf(m.speeds, func(s disk.Speed) float64 { return s.Write }),
+		Read:  report.MedianOf(m.speeds, func(s disk.Speed) float64 { return s.Read }),
+		Sync:  time.Duration(report.MedianOf(m.speeds, func(s disk.Speed) float64 { return float64(s.Sync) })),
 	}
 }
 
@@ -43,7 +43,7 @@ func (m *measured) best(s setting, system string) (best *row) {
 
 // figure returns the row's median result. For a load with a fixed rate, this is the p50 receipt latency in ms. For
 // other loads, it is packets per second.
-func (r *row) figure() float64 { return median(r.results, r.figureOf) }
+func (r *row) figure() float64 { return report.MedianOf(r.results, r.figureOf) }
 
 func (r *row) figureOf(result load.Result) float64 {
 	if r.rate > 0 {
@@ -74,13 +74,13 @@ const saturated = 0.9
 
 // busy returns the median share of all cores that were busy, or 0 if it is unknown.
 func (r *row) busy() float64 {
-	return median(r.results, func(r load.Result) float64 { return r.Machine.Busy })
+	return report.MedianOf(r.results, func(r load.Result) float64 { return r.Machine.Busy })
 }
 
 // bound describes the row's bottleneck, with the measurements that show it.
 func (r *row) bound(d disk.Speed) string {
-	written := median(r.results, func(r load.Result) float64 { return r.Machine.Written })
-	read := median(r.results, func(r load.Result) float64 { return r.Machine.Read })
+	written := report.MedianOf(r.results, func(r load.Result) float64 { return r.Machine.Written })
+	read := report.MedianOf(r.results, func(r load.Result) float64 { return r.Machine.Read })
 	cores, share := r.busy(), written/d.Write+read/d.Read
 	name := "waiting"
 	switch {

@@ -54,7 +54,7 @@ func writeSummaryLine(b *strings.Builder, sizes []packetSize, rows []*row) {
 func fastest(rows []*row, size packetSize, system, fsync string) (best float64) {
 	for _, r := range rows {
 		if r.size == size && r.system == system && r.fsync == fsync {
-			best = max(best, median(r.results, r.speed))
+			best = max(best, report.MedianOf(r.results, r.speed))
 		}
 	}
 	return best

@@ -81,7 +81,7 @@ func writeTable(b *strings.Builder, rows []*row, workers bool, d disk.Speed) {
 		b.WriteString("\nPublish:\n\n| size | system | published | nodes | fsync | acked/s | ack p50, ms | p99, ms | node CPU, µs per packet | bounded by |\n|---|---|---|---|---|---|---|---|---|---|\n")
 	}
 	for _, r := range rows {
-		of := func(figure func(load.Result) float64) float64 { return median(r.results, figure) }
+		of := func(figure func(load.Result) float64) float64 { return report.MedianOf(r.results, figure) }
 		fmt.Fprintf(b, "| %v | %s | %s | %d | %s | %s ", r.packets(), r.system, r.method, r.nodes, r.fsync, report.Count(of(func(r load.Result) float64 { return r.AckedPerS })))
 		latency := func(r load.Result) report.Quantiles { return r.Ack }
 		if workers {
@@ -96,15 +96,6 @@ func writeTable(b *strings.Builder, rows []*row, workers bool, d disk.Speed) {
 		}
 		fmt.Fprintf(b, " %s |\n", r.bound(d))
 	}
-}
-
-// median returns the median of a figure over the results.
-func median[T any](results []T, figure func(T) float64) float64 {
-	all := make([]float64, len(results))
-	for i, r := range results {
-		all[i] = figure(r)
-	}
-	return report.Median(all)
 }
 
 // moduleVersion returns the version of a library in this binary.

@@ -168,16 +168,14 @@ func (r *testRun) usage() *report.Usage {
 	if r.cfg.Fleet == nil {
 		return nil
 	}
-	u := r.cfg.Fleet.Usage()
-	return &u
+	return new(r.cfg.Fleet.Usage())
 }
 
 // recordUsage records the nodes' resource use since before. That covers the measured period, and
 // excludes startup, warm-up and read-back.
 func (r *testRun) recordUsage(before *report.Usage) {
 	if now := r.usage(); now != nil && before != nil {
-		spent := now.Since(*before)
-		r.figures.Usage = &spent
+		r.figures.Usage = new(now.Since(*before))
 	}
 }
 

@@ -1,6 +1,7 @@
 package options
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -147,9 +148,7 @@ func (f *Fault) applyDefaults() error {
 	if f.Every == 0 {
 		return fmt.Errorf("fault %s: needs every=, such as %s:every=5s", f.Kind, f.Kind)
 	}
-	if f.For == 0 {
-		f.For = min(defaultLengths[f.Kind], f.Every/2)
-	}
+	f.For = cmp.Or(f.For, min(defaultLengths[f.Kind], f.Every/2))
 	if f.Kind == SlowDisk && f.Delay == 0 {
 		f.Delay = defaultDelay
 	}

@@ -90,7 +90,7 @@ func ParseScenario(s string) (Scenario, error) {
 		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, BurstScenario, Crowd, Namespaces, Soak, Tenants, Weekend)
 	}
 	if sc.Name == Weekend {
-		sc.Weekend = defaultWeekend()
+		sc.Weekend = WeekendParams{Backlog: 2e9, Allowance: defaultAllowance, Steps: []Step{Return, Replace, Work, Free}}
 	}
 	for param := range strings.FieldsFuncSeq(defaults.params+","+params, func(r rune) bool { return r == ',' }) {
 		if err := sc.set(param); err != nil {

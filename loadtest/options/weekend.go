@@ -43,10 +43,6 @@ const (
 	defaultAllowance = 512 << 20
 )
 
-func defaultWeekend() WeekendParams {
-	return WeekendParams{Backlog: 2e9, Allowance: defaultAllowance, Steps: []Step{Return, Replace, Work, Free}}
-}
-
 // Has reports whether the step was chosen.
 func (w *WeekendParams) Has(s Step) bool { return slices.Contains(w.Steps, s) }
 

@@ -53,3 +53,12 @@ func Median(x []float64) float64 {
 	x = slices.Sorted(slices.Values(x))
 	return (x[(len(x)-1)/2] + x[len(x)/2]) / 2
 }
+
+// MedianOf returns the median of a figure over the results.
+func MedianOf[T any](results []T, figure func(T) float64) float64 {
+	all := make([]float64, len(results))
+	for i, r := range results {
+		all[i] = figure(r)
+	}
+	return Median(all)
+}

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -159,10 +160,5 @@ func TargetVariable(name string) string {
 }
 
 func isCredentialVariable(name string) bool {
-	for _, v := range CredentialVariables() {
-		if name == v || name == TargetVariable(v) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(CredentialVariables(), func(v string) bool { return name == v || name == TargetVariable(v) })
 }

@@ -1,6 +1,7 @@
 package faultfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -56,9 +57,7 @@ type LossyConfig struct {
 
 // NewLossyFS wraps c.FS. It does not access the disk.
 func NewLossyFS(c LossyConfig) (*LossyFS, error) {
-	if c.FS == nil {
-		c.FS = vfs.Default
-	}
+	c.FS = cmp.Or(c.FS, vfs.Default)
 	if c.Dir == "" || c.WriteThroughPercent < 0 || c.WriteThroughPercent > 100 {
 		return nil, fmt.Errorf("lossy disk: dir %q must not be empty, through %d must be from 0 to 100", c.Dir, c.WriteThroughPercent)
 	}

@@ -1,6 +1,7 @@
 package faultfs
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"os"
@@ -226,9 +227,7 @@ func (l *LossyFS) Stat(name string) (vfs.FileInfo, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n, changed := l.pendingNames[name]
-	if n == nil {
-		n = l.durableNames[name]
-	}
+	n = cmp.Or(n, l.durableNames[name])
 	switch {
 	case changed && l.pendingNames[name] == nil:
 		return nil, notExist("stat", name)

@@ -86,10 +86,7 @@ func (i *iter) First() bool { return i.move(seek(i.root, i.lower)) }
 func (i *iter) Last() bool { return i.move(lastBefore(i.root, i.upper)) }
 
 func (i *iter) Next() bool {
-	if i.at == nil {
-		return false
-	}
-	return i.move(seek(i.root, successor(i.at.key)))
+	return i.at != nil && i.move(seek(i.root, successor(i.at.key)))
 }
 
 func (i *iter) SeekGE(key []byte) bool {

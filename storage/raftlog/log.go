@@ -3,6 +3,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -104,9 +105,7 @@ func (l *Log) Damaged(g storage.RaftGroupID) error {
 func (l *Log) markDamaged(g storage.RaftGroupID, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.damage[g] == nil {
-		l.damage[g] = err
-	}
+	l.damage[g] = cmp.Or(l.damage[g], err)
 }
 
 func (l *Log) clearDamage(g storage.RaftGroupID) {

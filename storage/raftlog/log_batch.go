@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -209,9 +210,7 @@ func (b *LogBatch) Discard() {
 }
 
 func (b *LogBatch) fail(err error) {
-	if b.err == nil {
-		b.err = err
-	}
+	b.err = cmp.Or(b.err, err)
 }
 
 // Commit writes the batch atomically and releases it. With sync, it blocks until this batch and all

@@ -75,15 +75,12 @@ func (l *segmentLog) smallRecordOpsLocked(number uint32) (ops []frameOp) {
 
 // tooSparseLocked reports whether the log has too much dead data or too many small segments.
 func (l *segmentLog) tooSparseLocked() bool {
-	return tooSparse(l.neededForEntriesLocked(), int64(l.index.liveBytes), l.segmentBytes)
-}
-
-func tooSparse(segments []*segment, live, segmentBytes int64) bool {
+	segments, live := l.neededForEntriesLocked(), int64(l.index.liveBytes)
 	var disk int64
 	for _, s := range segments {
 		disk += s.end.Load()
 	}
-	return disk-live > max(2*segmentBytes, live) || len(segments) > maxSmallSegments+int(2*disk/segmentBytes)
+	return disk-live > max(2*l.segmentBytes, live) || len(segments) > maxSmallSegments+int(2*disk/l.segmentBytes)
 }
 
 // fewEntriesKeepMuchLocked reports whether the oldest segments, more than two, are almost dead. The

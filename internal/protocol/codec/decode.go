@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -85,10 +86,7 @@ func locateError(m proto.Message, data []byte) *wire.FieldError {
 }
 
 func notProtobuf(path string) *wire.FieldError {
-	if path == "" {
-		path = "request"
-	}
-	return &wire.FieldError{Field: path, Message: "is not a valid protobuf message"}
+	return &wire.FieldError{Field: cmp.Or(path, "request"), Message: "is not a valid protobuf message"}
 }
 
 func locateErrorInMessage(md protoreflect.MessageDescriptor, data []byte, path string) *wire.FieldError {

@@ -41,15 +41,13 @@ func NewPoisonedPool() *Pool { return &Pool{poison: true} }
 func (p *Pool) Get(length int) *[]byte {
 	class, size := classOf(length)
 	if class >= classes {
-		b := make([]byte, length)
-		return &b
+		return new(make([]byte, length))
 	}
 	if b, ok := p.buffers[class].Get().(*[]byte); ok {
 		*b = (*b)[:length]
 		return b
 	}
-	b := make([]byte, length, size)
-	return &b
+	return new(make([]byte, length, size))
 }
 
 // Put recycles a buffer from Get. The buffer must not be used afterwards.

@@ -92,8 +92,7 @@ func (l *releaseCounter) unref() {
 
 // Get implements mem.BufferPool. It is never called.
 func (l *releaseCounter) Get(length int) *[]byte {
-	b := make([]byte, length)
-	return &b
+	return new(make([]byte, length))
 }
 
 // Put is called when a buffer's last reference is freed.

@@ -20,10 +20,6 @@ func fieldErrorf(field, format string, args ...any) *FieldError {
 	return &FieldError{Field: field, Message: fmt.Sprintf(format, args...)}
 }
 
-func notUTF8(field string) *FieldError {
-	return fieldErrorf(field, "is not valid UTF-8")
-}
-
 func notProtobuf(field string) *FieldError {
 	return fieldErrorf(field, "is not a valid protobuf message")
 }

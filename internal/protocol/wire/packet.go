@@ -149,7 +149,7 @@ func (p *Packet) parseBytes(number uint64, v []byte, m *packetTimes) *FieldError
 
 func setString(dst *[]byte, v []byte, field string) *FieldError {
 	if !utf8.Valid(v) {
-		return notUTF8(field)
+		return fieldErrorf(field, "is not valid UTF-8")
 	}
 	*dst = v
 	return nil

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -116,13 +117,10 @@ func (c *contest) runClient(ctx context.Context, language string, j *job) (got r
 }
 
 // environment returns this process's environment, without the variables that configure the clients and servers.
-func environment() (kept []string) {
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "WAYSTATION_") && !strings.HasPrefix(v, "RABBITMQ_") {
-			kept = append(kept, v)
-		}
-	}
-	return kept
+func environment() []string {
+	return slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "WAYSTATION_") || strings.HasPrefix(v, "RABBITMQ_")
+	})
 }
 
 func (c *contest) close() error {

@@ -22,7 +22,7 @@ func (c *contest) report(all []*row, sync time.Duration) string {
 	for _, r := range all {
 		if len(r.results) > 0 {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s | %.1f | %.1f |\n", r.language, r.title(), r.fsync, r.library, r.settles(),
-				report.Count(r.median(result.published)), report.Count(r.median(result.settled)), r.median(result.publishCPU), r.median(result.workCPU))
+				report.Count(report.MedianOf(r.results, result.published)), report.Count(report.MedianOf(r.results, result.settled)), report.MedianOf(r.results, result.publishCPU), report.MedianOf(r.results, result.workCPU))
 		}
 	}
 	return b.String()
@@ -45,7 +45,7 @@ func writeRatios(b *strings.Builder, all []*row) {
 			best := map[string]float64{}
 			for _, r := range all {
 				if r.language == language && len(r.results) > 0 && (!load.oneByOne || !r.cumulative) {
-					best[r.product] = max(best[r.product], r.median(load.figure))
+					best[r.product] = max(best[r.product], report.MedianOf(r.results, load.figure))
 				}
 			}
 			if best[waystation] > 0 {
@@ -62,12 +62,4 @@ func against(ours, theirs float64) string {
 		return "– | –"
 	}
 	return fmt.Sprintf("%s | %.2f", report.Count(theirs), ours/theirs)
-}
-
-func (r *row) median(figure func(result) float64) float64 {
-	all := make([]float64, len(r.results))
-	for i, got := range r.results {
-		all[i] = figure(got)
-	}
-	return report.Median(all)
 }

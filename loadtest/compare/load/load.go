@@ -101,7 +101,7 @@ func Run(ctx context.Context, cluster *broker.Cluster, nodes int, w Work) (Resul
 	if err := r.prepare(ctx, nodes); err != nil {
 		return Result{}, err
 	}
-	r.clock = newClock(w.Warmup, w.Duration)
+	r.clock = clock{start: time.Now(), begin: w.Warmup, end: w.Warmup + w.Duration}
 	stopWorkers, err := r.startWorkers(ctx)
 	if err != nil {
 		return Result{}, err

@@ -23,10 +23,6 @@ type clock struct {
 	begin, end time.Duration
 }
 
-func newClock(warmup, duration time.Duration) clock {
-	return clock{start: time.Now(), begin: warmup, end: warmup + duration}
-}
-
 func (c *clock) now() time.Duration { return time.Since(c.start) }
 
 // wait blocks until the given time or until ctx ends.

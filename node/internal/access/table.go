@@ -65,13 +65,12 @@ type lifetime struct {
 // builder builds the table that follows old.
 type builder struct {
 	*table
-	old    *table
-	now    time.Time
-	logger *slog.Logger
+	old *table
+	now time.Time
 }
 
 func buildTable(old *table, v *meta.View, fileKey *apikey.Hash, flagRequires bool, logger *slog.Logger) *table {
-	b := builder{old: old, now: time.Now(), logger: logger, table: &table{
+	b := builder{old: old, now: time.Now(), table: &table{
 		revision: v.Access.Revision, fileKey: fileKey, byHash: map[apikey.Hash]secret{}, byTag: map[hashTag]apikey.Hash{}, byID: map[KeyID]*Key{},
 		webhooks: map[string][]*Key{}, limits: map[quota.AccountID]quota.Limits{}, lives: map[lifeID]*lifetime{},
 	}}

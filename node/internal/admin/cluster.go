@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -130,10 +131,8 @@ func lastNodeReason(v *meta.View, n identity.NodeID, state meta.NodeState) strin
 	if len(v.Members()) == 1 {
 		return "is the only node: its data would be gone; stop it instead"
 	}
-	for _, other := range v.NodesIn(meta.NodeJoining, meta.NodeActive) {
-		if other.ID != n {
-			return ""
-		}
+	if slices.ContainsFunc(v.NodesIn(meta.NodeJoining, meta.NodeActive), func(other meta.Node) bool { return other.ID != n }) {
+		return ""
 	}
 	return "all other nodes are draining: none could take its replicas; undo another node's drain first, or start a new node"
 }

@@ -115,10 +115,7 @@ func (c *confirmer) await(ctx context.Context, n identity.NodeID, q *peerv1.Conf
 			resp = &peerv1.ConfirmScrubResponse{Reason: failureReason(err)}
 		}
 		left := time.Until(deadline)
-		if resp.GetConfirmed() || left <= 0 {
-			return resp
-		}
-		if !cadence.Sleep(ctx, min(left, askInterval)) {
+		if resp.GetConfirmed() || left <= 0 || !cadence.Sleep(ctx, min(left, askInterval)) {
 			return resp
 		}
 	}

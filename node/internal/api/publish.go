@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -64,10 +65,8 @@ func (c *Calls) PublishPackets(ctx context.Context, packets []wire.Packet, size 
 	if err := c.offerRequest(ctx, &actors.Frame{Namespace: namespace.FromContext(ctx).ID, Packets: packets, Bytes: size, Release: release}, w); err != nil {
 		return nil, err
 	}
-	select {
-	case <-w.done:
+	if cadence.Receive(ctx, w.done) {
 		return w.outcomes, nil
-	case <-ctx.Done():
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

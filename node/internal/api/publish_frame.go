@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/actors"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -92,9 +93,7 @@ func (f *FrameCall) httpAddress(grpcAddress string) string {
 
 // Response waits for all results, and returns an encoded PublishStreamResponse that has them in order.
 func (f *FrameCall) Response(ctx context.Context, withRoutes bool) (response []byte, err error) {
-	select {
-	case <-f.done:
-	case <-ctx.Done():
+	if !cadence.Receive(ctx, f.done) {
 		return nil, ctx.Err()
 	}
 	var routes []byte

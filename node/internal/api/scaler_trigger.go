@@ -37,10 +37,7 @@ type trigger map[string]string
 
 // value returns a setting that may also come from a variable. A secret's value often ends with a line break.
 func (t trigger) value(name string) string {
-	if text := t[name]; text != "" {
-		return text
-	}
-	return strings.TrimSpace(t[name+fromEnv])
+	return cmp.Or(t[name], strings.TrimSpace(t[name+fromEnv]))
 }
 
 func (t trigger) group() string { return t.value(triggerGroup) }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -109,10 +110,7 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 	if err := caller.CheckGroup(o.GetGroup()); err != nil {
 		return err
 	}
-	credit := o.GetCredit()
-	if c := first.GetCredit(); c != 0 {
-		credit = c
-	}
+	credit := cmp.Or(first.GetCredit(), o.GetCredit())
 	w.hidesStarts = !o.GetReportsStarted()
 	cfg := delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,

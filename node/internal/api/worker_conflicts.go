@@ -41,8 +41,7 @@ type conflictState struct {
 // noteStreamEnd records that a worker's stream ended, if the cause is that another stream replaced
 // it.
 func (c *workerConflicts) noteStreamEnd(w workerKey, cause error, now time.Time) {
-	var r *refuse.Refusal
-	if w.worker == "" || !errors.As(cause, &r) || r.Code != refuse.CodeUnavailable || r.Field != "worker" {
+	if r, ok := errors.AsType[*refuse.Refusal](cause); w.worker == "" || !ok || r.Code != refuse.CodeUnavailable || r.Field != "worker" {
 		return
 	}
 	c.mu.Lock()

@@ -176,8 +176,7 @@ func (all survivingFolders) planGroup(g storage.RaftGroupID, x groupSource, view
 		o.Partition = uint32(g) - 1
 	}
 	if x.copy.TimeMs > 0 {
-		at := time.UnixMilli(x.copy.TimeMs).UTC()
-		o.LastHeard = &at
+		o.LastHeard = new(time.UnixMilli(x.copy.TimeMs).UTC())
 	}
 	o.Quarantined = x.copy.Quarantined
 	if x.empty {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -102,10 +103,7 @@ func PerSecond(rate float64) string {
 
 // OrDash is like Printable, but returns a dash for an empty text.
 func OrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return Printable(s)
+	return Printable(cmp.Or(s, "-"))
 }
 
 // NumberList formats numbers with commas between them.

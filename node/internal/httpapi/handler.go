@@ -134,7 +134,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.writeMCPError(w, r, api.ErrorOf(err))
 	default:
 		discardBody(r)
-		h.writeError(w, api.ErrorOf(err))
+		e := api.ErrorOf(err)
+		h.beginError(w, e)
+		h.writeMessage(w, api.HTTPStatus(e), apijson.Options{Error: api.ErrorProto(e)}, nil)
 	}
 }
 
@@ -178,11 +180,6 @@ func (h *Handler) serveRoute(w http.ResponseWriter, r *http.Request) (err error)
 	e = e.selectVariant(r)
 	p.route, p.namespaces = e.route, r.Header[namespace.Header]
 	return h.serveAdmitted(w, r, m, e, p)
-}
-
-func (h *Handler) writeError(w http.ResponseWriter, e *refuse.Refusal) {
-	h.beginError(w, e)
-	h.writeMessage(w, api.HTTPStatus(e), apijson.Options{Error: api.ErrorProto(e)}, nil)
 }
 
 // beginError sets the headers of an error's response, and logs an internal error.

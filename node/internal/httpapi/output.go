@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -111,9 +112,7 @@ func (s *outputStream) resumeAfter(id string) error {
 	if err != nil || id != fmt.Sprintf(positionID, sequence, s.q.Run, s.q.Offset) {
 		return refuse.Invalid(lastEventHeader, fmt.Sprintf("%.80q is not an id of this stream: send the id of the last event, or leave the header out", id))
 	}
-	if s.q.Sequence == 0 {
-		s.q.Sequence = sequence
-	}
+	s.q.Sequence = cmp.Or(s.q.Sequence, sequence)
 	return nil
 }
 

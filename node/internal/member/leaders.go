@@ -40,19 +40,18 @@ type leaderTable struct {
 	changed    chan struct{}
 }
 
-// set replaces the table, and reports whether it changed.
-func (l *leaderTable) set(partitions []leadership, nodes []nodeAddresses) bool {
+// set replaces the table.
+func (l *leaderTable) set(partitions []leadership, nodes []nodeAddresses) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if slices.Equal(l.partitions, partitions) && slices.Equal(l.nodes, nodes) {
-		return false
+		return
 	}
 	l.partitions, l.nodes = slices.Clone(partitions), slices.Clone(nodes)
 	if l.changed != nil {
 		close(l.changed)
 	}
 	l.changed = make(chan struct{})
-	return true
 }
 
 // Leader returns the node that leads a partition.

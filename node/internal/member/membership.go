@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
 )
@@ -41,11 +42,7 @@ func (b Membership) append(out []byte) []byte {
 	out = binary.BigEndian.AppendUint16(out, b.Partitions)
 	out = binary.BigEndian.AppendUint64(out, b.HashSeed)
 	out = binary.BigEndian.AppendUint64(out, uint64(b.Replica))
-	founder := byte(0)
-	if b.Founder {
-		founder = 1
-	}
-	out = append(out, founder)
+	out = append(out, enum.Bit[byte](b.Founder))
 	for _, name := range []string{b.Name, b.Node} {
 		out = append(append(out, byte(len(name))), name...)
 	}

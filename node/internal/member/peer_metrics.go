@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/transport"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/metric"
 )
 
@@ -40,11 +41,7 @@ func (c *peerCollector) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (c *peerCollector) collectPeer(ch chan<- prometheus.Metric, s *transport.PeerStatus, name string) {
-	connected := 0.0
-	if s.Connected {
-		connected = 1
-	}
-	c.connected.Send(ch, connected, name)
+	c.connected.Send(ch, enum.Bit[float64](s.Connected), name)
 	if s.Measured {
 		c.clockOffset.Send(ch, s.Offset.Seconds(), name)
 	}

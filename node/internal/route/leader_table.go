@@ -1,6 +1,8 @@
 package route
 
 import (
+	"slices"
+
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 )
@@ -27,12 +29,7 @@ type partitionTarget struct {
 
 // formerLinksDrained reports whether the former leaders have answered all packets of p.
 func (t *partitionTarget) formerLinksDrained(p repository.PartitionID) bool {
-	for _, l := range t.formerLinks {
-		if l != t.link && l.packetsInFlight(p) > 0 {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(t.formerLinks, func(l *forwardLink) bool { return l != t.link && l.packetsInFlight(p) > 0 })
 }
 
 // watchCluster rebuilds the table after each change in the cluster, until the router stops.

@@ -265,9 +265,6 @@ func (l *leaseLedger) endExpired(now time.Time) {
 	l.endHeldIf(func(rec *leaseRecord) bool { return now.After(rec.expiredBy) })
 }
 
-// endAllHeld ends every lease that has held packets.
-func (l *leaseLedger) endAllHeld() { l.endHeldIf(func(*leaseRecord) bool { return true }) }
-
 func (l *leaseLedger) endHeldIf(match func(rec *leaseRecord) bool) {
 	for _, rec := range l.leases {
 		if rec.held > 0 && match(rec) {

@@ -2,8 +2,6 @@ package route
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"slices"
 	"sync"
 	"time"
@@ -54,7 +52,7 @@ type routedSession struct {
 // openRouted opens a session over all nodes, with the given credit, which may be 0.
 func (r *Router) openRouted(ctx context.Context, cfg delivery.SessionConfig, limit int) (*routedSession, error) {
 	if cfg.Worker == "" {
-		cfg.Worker, cfg.Anonymous = anonymousWorkerName(), true
+		cfg.Worker, cfg.Anonymous = delivery.AnonymousName(), true
 	}
 	s := &routedSession{
 		r: r, ns: namespace.FromContext(ctx).ID, ready: make(chan struct{}, 1), done: make(chan struct{}), credit: limit,
@@ -80,12 +78,6 @@ func (r *Router) openRouted(ctx context.Context, cfg delivery.SessionConfig, lim
 	s.onTableChange()
 	s.onLocalNotify()
 	return s, nil
-}
-
-func anonymousWorkerName() string {
-	var b [12]byte
-	_, _ = rand.Read(b[:]) // documented never to fail
-	return "anonymous-" + hex.EncodeToString(b[:])
 }
 
 // onTableChange opens sub-sessions on new leaders, drops those of nodes that have left, and resends
@@ -304,7 +296,7 @@ func (s *routedSession) Drain() {
 func (s *routedSession) Release() {
 	s.mu.Lock()
 	s.draining, s.released = true, true
-	s.ledger.endAllHeld()
+	s.ledger.endHeldIf(func(*leaseRecord) bool { return true })
 	s.queue = nil
 	for _, x := range s.remotes {
 		if x.streamOpen {

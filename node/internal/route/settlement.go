@@ -1,6 +1,7 @@
 package route
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -200,10 +201,8 @@ func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.R
 }
 
 // takeSettlements removes and returns all unanswered settlements. The caller holds s.mu.
-func (s *routedSession) takeSettlements() (list []*pendingSettlement) {
-	for _, x := range s.settlements {
-		list = append(list, x)
-	}
+func (s *routedSession) takeSettlements() []*pendingSettlement {
+	list := slices.Collect(maps.Values(s.settlements))
 	clear(s.settlements)
 	if s.resendTimer != nil {
 		s.resendTimer.Stop()

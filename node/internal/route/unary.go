@@ -40,7 +40,9 @@ func (r *Router) settleAt(ctx context.Context, group string, p *leaderBatch[deli
 	}
 	req := &waystationv1.SettleRequest{Group: group}
 	for i := range p.list {
-		req.Settlements = append(req.Settlements, settlementProto(&p.list[i]))
+		s := &waystationv1.Settlement{}
+		fillSettlement(s, &p.list[i])
+		req.Settlements = append(req.Settlements, s)
 	}
 	var resp waystationv1.SettleResponse
 	if err := r.invoke(ctx, p.leader, waystationv1.Waystation_Settle_FullMethodName, req, &resp); err != nil {
@@ -51,12 +53,6 @@ func (r *Router) settleAt(ctx context.Context, group string, p *leaderBatch[deli
 		out[i].Refusal, out[i].Dead = api.ErrorFromProto(s.GetError()), s.GetDead()
 	}
 	return out, nil
-}
-
-func settlementProto(s *delivery.Settlement) *waystationv1.Settlement {
-	p := &waystationv1.Settlement{}
-	fillSettlement(p, s)
-	return p
 }
 
 func fillSettlement(p *waystationv1.Settlement, s *delivery.Settlement) {

@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -211,9 +212,7 @@ func (lw *lostPacketWriter) packetLine(p *waystationv1.CodePacket, where string,
 	if pos := p.GetPosition(); id == "" && pos != nil {
 		where = fmt.Sprintf("%s/%d/%d", pos.GetProducer(), pos.GetEpoch(), pos.GetSequence())
 	}
-	if id == "" {
-		id = "lost/" + lw.cluster + "/" + where
-	}
+	id = cmp.Or(id, "lost/"+lw.cluster+"/"+where)
 	l := deadfile.LineOf(p)
 	l.PacketID, l.ClusterID, l.Reason, l.At = id, lw.cluster, deadfile.ReasonLost, at
 	return &l

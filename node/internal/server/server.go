@@ -58,8 +58,7 @@ func Run(ctx context.Context, cfg config.Config, stdout io.Writer, logger *slog.
 
 // dataDirError adds a remedy to an error from locking the data folder, unless the error has one.
 func dataDirError(err error) error {
-	var cause *os.PathError
-	if errors.As(err, &cause) && !errors.Is(err, storage.ErrLocked) && !storage.IsNoSpace(err) {
+	if errors.As(err, new(*os.PathError)) && !errors.Is(err, storage.ErrLocked) && !storage.IsNoSpace(err) {
 		err = fmt.Errorf("%w: name a folder that this user can write to", err)
 		if errors.Is(err, os.ErrPermission) && os.Getuid() > 0 { // a new volume belongs to root
 			err = fmt.Errorf("%w, or make it this user's: chown -R %d FOLDER", err, os.Getuid())

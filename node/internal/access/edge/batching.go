@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"crypto/tls"
 	"io"
 	"net"
@@ -61,10 +62,7 @@ func (w tlsWriter) Write(b []byte) (written int, err error) {
 	for written < len(b) {
 		below.collect()
 		n, err := w.conn.Write(b[written:min(written+batchBytes, len(b))])
-		if flushErr := below.flush(); err == nil {
-			err = flushErr
-		}
-		if err != nil {
+		if err = cmp.Or(err, below.flush()); err != nil {
 			return written, err
 		}
 		written += n

@@ -162,14 +162,13 @@ func (t *Tracker) endMinute(next forecast.Minute) {
 	t.current, t.inCurrent = next, 0
 }
 
-// ensureHistory returns a group's history, and creates it if necessary. It returns nil if the group is unknown or maxHistories is reached.
-func (t *Tracker) ensureHistory(id repository.GroupID) *history {
+// ensureHistory creates a group's history, unless it exists, the group is unknown or maxHistories is reached.
+func (t *Tracker) ensureHistory(id repository.GroupID) {
 	if t.histories[id] == nil && len(t.histories) < maxHistories {
 		if name := t.cfg.Group(id).Name; name != "" {
 			t.histories[id] = &history{name: name, hour: slices.Clone(t.idle.hour)}
 		}
 	}
-	return t.histories[id]
 }
 
 func (t *Tracker) forget(id repository.GroupID) {

@@ -52,14 +52,14 @@ func (c groupCheck) run() {
 		if strings.HasPrefix(namespace.Plain(c.config.Name), "-") {
 			resume = "group resume -- " + name
 		}
-		c.report(groupPaused, "no worker gets a packet; "+count(c.seen.GetUnsettled(), "packet waits", "packets wait"), resume)
+		c.report(groupPaused, "no worker gets a packet; "+diagnosis.Plural(c.seen.GetUnsettled(), "packet waits", "packets wait"), resume)
 	case held != nil:
 		f := c.report(groupHeld, "a worker has put the whole group on hold, because a service that it calls refused a request or failed", held.GetLane().GetStatus().GetRemedy())
 		if c.isBehind(held) {
 			f.Severity = warning
 		}
 	case oldest >= 0 && counts[diagnosis.CauseNoWorker] == 0 && c.isBehind(lanes[oldest]):
-		more := "The group has " + count(c.seen.GetUnsettled(), "unsettled packet", "unsettled packets")
+		more := "The group has " + diagnosis.Plural(c.seen.GetUnsettled(), "unsettled packet", "unsettled packets")
 		if c.falling {
 			more += ", and their number is growing"
 		}
@@ -68,7 +68,7 @@ func (c groupCheck) run() {
 		}
 	}
 	if n := c.seen.GetOpenBreakers(); n > 0 {
-		c.report(breakersOpen, count(n, "worker takes", "workers take")+" no packets, because several packets failed in a row", "workers --group "+name)
+		c.report(breakersOpen, diagnosis.Plural(n, "worker takes", "workers take")+" no packets, because several packets failed in a row", "workers --group "+name)
 	}
 	c.reportWorkers(workerUnresponsive, "workers --group "+name, func(w diagnosis.Worker) bool { return w.Unresponsive })
 	c.reportWorkers(workerBusy, "workers --group "+name, func(w diagnosis.Worker) bool { return w.Busy })
@@ -76,7 +76,7 @@ func (c groupCheck) run() {
 		c.report(variantStopped, fmt.Sprintf("variant %q is stopped (%s)", v.Name, v.Stopped), "workers --group "+name)
 	}
 	if n := c.seen.GetDead(); n > uint64(counts[diagnosis.CauseBlocked]) { // skip this finding if every dead letter is already reported as blocking
-		c.report(deadLetters, count(n, "packet was", "packets were")+" not processed successfully", "dead list --group "+name)
+		c.report(deadLetters, diagnosis.Plural(n, "packet was", "packets were")+" not processed successfully", "dead list --group "+name)
 	}
 }
 
@@ -99,12 +99,12 @@ func (c groupCheck) isBehind(oldest *peerv1.InspectedLane) bool {
 func (c groupCheck) extent(l *peerv1.InspectedLane, repos uint32) (text string) {
 	switch x := l.GetLane(); {
 	case causeOf(l) == diagnosis.CauseNoWorker: // report packets instead, because the count of repositories is incomplete
-		return "The group has " + count(c.seen.GetUnsettled(), "unsettled packet.", "unsettled packets.")
+		return "The group has " + diagnosis.Plural(c.seen.GetUnsettled(), "unsettled packet.", "unsettled packets.")
 	case causeOf(l) != diagnosis.CauseParked && x.GetWaiting() > 1:
-		text = atLeast(x.GetWaitingCapped()) + count(x.GetWaiting()-1, "more packet waits", "more packets wait") + " behind it."
+		text = atLeast(x.GetWaitingCapped()) + diagnosis.Plural(x.GetWaiting()-1, "more packet waits", "more packets wait") + " behind it."
 	}
 	if repos > 1 {
-		text += " " + atLeast(c.seen.GetCapped()) + count(repos-1, "more repository of the group has", "more repositories of the group have") + " the same problem."
+		text += " " + atLeast(c.seen.GetCapped()) + diagnosis.Plural(repos-1, "more repository of the group has", "more repositories of the group have") + " the same problem."
 	}
 	return strings.TrimSpace(text)
 }
@@ -123,13 +123,6 @@ func (c groupCheck) reportLane(k Kind, l *peerv1.InspectedLane, more string) *wa
 	f.RepoId, f.Since, f.Reason = x.GetRepoId(), x.GetSince(), strings.TrimSpace(f.GetReason()+" "+more)
 	c.findings[len(c.findings)-1].withoutErrors = strings.TrimSpace(sentence(textWithoutErrors(l)) + " " + more)
 	return f
-}
-
-func count[N uint32 | uint64](n N, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
 }
 
 func atLeast(capped bool) string {

@@ -35,9 +35,9 @@ func (c groupCheck) reportWorkers(k Kind, command string, matches func(diagnosis
 	}
 	w := slices.MaxFunc(list, func(a, b diagnosis.Worker) int { return cmp.Compare(a.SilentMs, b.SilentMs) })
 	silence := (time.Duration(w.SilentMs) * time.Millisecond).Round(time.Second)
-	reason := fmt.Sprintf("worker %q has been silent for %v, and holds %s", cmp.Or(w.Name, w.ID), silence, count(uint64(w.Held), "packet", "packets"))
+	reason := fmt.Sprintf("worker %q has been silent for %v, and holds %s", cmp.Or(w.Name, w.ID), silence, diagnosis.Plural(uint64(w.Held), "packet", "packets"))
 	if more := uint64(len(list) - 1); more > 0 {
-		reason += ". " + count(more, "more worker is", "more workers are") + " in the same state"
+		reason += ". " + diagnosis.Plural(more, "more worker is", "more workers are") + " in the same state"
 	}
 	c.report(k, reason, command).Since = wire.TimestampOf(c.atMs - w.SilentMs)
 }

@@ -1,6 +1,7 @@
 package gitsend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -25,9 +26,7 @@ func (r *Repository) diff(ctx context.Context, from, to string, limit int64) ([]
 	if from == to {
 		return nil, nil
 	}
-	if from == "" {
-		from = emptyTree(to)
-	}
+	from = cmp.Or(from, emptyTree(to))
 	patch := func(ctx context.Context) ([]byte, error) {
 		return readAtMost(r.command(ctx, "", "-c", "core.quotePath=true", "-c", "diff.suppressBlankEmpty=false",
 			"diff-tree", "-p", "--binary", "--full-index", "--no-renames", "--no-color", "--no-ext-diff", "--no-textconv",

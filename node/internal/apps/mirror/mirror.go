@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -248,10 +249,5 @@ func (m *Mirror) generatedID(ctx context.Context, d *client.Delivery) (string, e
 }
 
 func routeContains(route, cluster string) bool {
-	for id := range strings.SplitSeq(route, ",") {
-		if id == cluster {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(strings.Split(route, ","), cluster)
 }

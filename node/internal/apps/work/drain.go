@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/waystation/waystation/internal/cadence"
 )
 
 const (
@@ -34,9 +36,7 @@ func DrainThenKill(ctx context.Context, stderr io.Writer, draining string) (drai
 	watching.Go(func() {
 		var first time.Time
 		for {
-			select {
-			case <-signals:
-			case <-kill.Done():
+			if !cadence.Receive(kill, signals) {
 				return
 			}
 			switch {

@@ -78,9 +78,8 @@ func (c *Copies) partition(g storage.RaftGroupID) *actors.Partition {
 
 // isDamage reports whether err means that the replica's data is damaged.
 func isDamage(err error) bool {
-	var record *repository.CorruptError
 	return errors.Is(err, storage.ErrCorrupt) || errors.Is(err, cluster.ErrQuarantined) ||
-		errors.Is(err, applied.ErrDamaged) || errors.Is(err, applied.ErrReplicaDamaged) || errors.As(err, &record)
+		errors.Is(err, applied.ErrDamaged) || errors.Is(err, applied.ErrReplicaDamaged) || errors.As(err, new(*repository.CorruptError))
 }
 
 var errNoGroup = errors.New("there is no such group")

@@ -3,6 +3,7 @@ package apply
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"strings"
 	"unicode/utf8"
 
@@ -79,9 +80,7 @@ func groupUpdate(have, want, given *waystationv1.GroupSettings, changes []FieldC
 			for kind := range have.GetKindResultTtl() {
 				update.KindResultTtl[kind] = durationpb.New(0)
 			}
-			for kind, ttl := range want.GetKindResultTtl() {
-				update.KindResultTtl[kind] = ttl
-			}
+			maps.Copy(update.KindResultTtl, want.GetKindResultTtl())
 		case strings.HasPrefix(c.Field, "worker_rate"): // the default minimum depends on the rate
 			update.WorkerRate, update.WorkerRateMin = new(given.GetWorkerRate()), new(given.GetWorkerRateMin())
 		default:

@@ -121,13 +121,8 @@ func (c *cluster) list(address func(*node) string) string {
 }
 
 // up returns the nodes that have become ready since their last start. It is safe for concurrent use.
-func (c *cluster) up() (up []*node) {
-	for _, n := range c.nodes {
-		if n.ready.Load() {
-			up = append(up, n)
-		}
-	}
-	return up
+func (c *cluster) up() []*node {
+	return slices.DeleteFunc(slices.Clone(c.nodes[:]), func(n *node) bool { return !n.ready.Load() })
 }
 
 // remove kills the nodes and deletes the folder.

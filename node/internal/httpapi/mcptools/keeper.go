@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waystation/waystation/internal/cadence"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -81,10 +82,7 @@ func (k *keeper) keep(h handle) {
 	renewal := time.NewTicker(k.leaseFor(h.silence()) / renewalsPerLease)
 	defer renewal.Stop()
 	for {
-		select {
-		case <-renewal.C:
-		case <-k.ctx.Done():
-		}
+		cadence.Receive(k.ctx, renewal.C)
 		k.mu.Lock()
 		deadline, held := k.deadlines[h]
 		late := time.Now().After(deadline)

@@ -13,6 +13,8 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/waystation/waystation/internal/cadence"
 )
 
 // stdio adapts standard input and output for the SDK. Without it, the SDK would stop at the first invalid line, and the
@@ -134,10 +136,7 @@ func (s *stdio) awaitAnswers() {
 	defer cancel()
 	for _, entry := range s.open.Range {
 		if call, _ := entry.(*openCall); !call.waits {
-			select {
-			case <-call.wanted.Done():
-			case <-ctx.Done():
-			}
+			cadence.Receive(ctx, call.wanted.Done())
 		}
 	}
 }

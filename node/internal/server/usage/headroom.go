@@ -37,8 +37,6 @@ func (c *Collector) takeSample() sample {
 // window keeps two earlier samples, so that several scrapers do not shorten each other's measurements.
 type window struct{ older, newer sample }
 
-func newWindow(first sample) window { return window{first, first} }
-
 // advance returns the sample with which to compare now. It is at least minWindow old, or the first one.
 func (w *window) advance(now sample) sample {
 	if now.at.Sub(w.newer.at) >= minWindow {

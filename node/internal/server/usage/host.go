@@ -61,7 +61,8 @@ func NewCollector(cfg Config) *Collector {
 	c.sent = c.Counter("waystation_host_network_sent_bytes_total", "Bytes of IP packets sent in the network namespace.")
 	c.utilization = c.Gauge("waystation_server_utilization_ratio", "Share of a resource's capacity that the node has used lately, from 0 to 1.", "resource")
 	c.headroom = c.Gauge("waystation_server_headroom_ratio", "Unused share of the node's most utilized resource, from 0 to 1.")
-	c.window = newWindow(c.takeSample())
+	first := c.takeSample()
+	c.window = window{first, first}
 	return c
 }
 

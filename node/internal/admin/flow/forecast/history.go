@@ -1,9 +1,6 @@
 package forecast
 
-import (
-	"math"
-	"slices"
-)
+import "math"
 
 // These durations are in minutes.
 const (
@@ -75,10 +72,6 @@ func (h *history) value(at Minute) (value float64, ok bool) {
 		return float64(h.Exact[at%span]), true
 	}
 	return decoded[code], code != gap
-}
-
-func (h *history) isIdle() bool {
-	return !slices.ContainsFunc(h.Codes[:], func(code uint8) bool { return code > zero })
 }
 
 // fillGaps copies the values that h lacks from a history with the same newest minute.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 )
 
 // Horizon is the number of minutes that a forecast covers.
@@ -107,7 +108,9 @@ func (m *Model) Newest() Minute { return m.s.History.Newest }
 func (m *Model) Value(at Minute) (value float64, ok bool) { return m.s.History.value(at) }
 
 // IsIdle reports whether the last week has only zeros and gaps.
-func (m *Model) IsIdle() bool { return m.s.History.isIdle() }
+func (m *Model) IsIdle() bool {
+	return !slices.ContainsFunc(m.s.History.Codes[:], func(code uint8) bool { return code > zero })
+}
 
 // Merge fills m's gaps from another model of the same series. If the other model has observed more minutes, m also
 // copies its learned weights. m keeps its newest minute, unless m is empty.
