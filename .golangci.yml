@@ -70,6 +70,10 @@ linters:
       # A test's helpers need no prose, and closing in a test is checked by goleak.
       - path: _test\.go|storage/internal/disktest/
         linters: [revive, errcheck]
+      # Its names are exported only for the other layers of actors/repository, and are no API.
+      - path: actors/repository/internal/state/
+        linters: [revive]
+        text: "^(exported|unexported-return):"
       # The one place that starts a bubble.
       - path: internal/testkit/bubble\.go
         linters: [forbidigo]

@@ -46,7 +46,7 @@ test: ## Run all tests, as the README does
 	go test ./...
 
 race: ## Test the concurrent packages with the race detector; PART=CORE, CLIENT or NODE selects some
-	go test -race -vet=off -parallel 3 -short -timeout 15m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -v '/actors/repository$$')
+	go test -race -vet=off -parallel 3 -short -timeout 15m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -v /actors/repository)
 
 .PHONY: long-tests
 long-tests: ## Run the crash and random tests of storage and the mover with more seeds than go test does

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
@@ -20,18 +21,18 @@ import (
 const maxAgeNames = 4096
 
 // addToAgeIndex adds a repository to the index at the current log time.
-func (m *Machine) addToAgeIndex(r *repo) {
-	if m.isUnordered(r) {
-		r.AgeIndexMs, m.vbuf = m.logTimeMs, record.AppendBytes(m.vbuf[:0], r.id)
-		m.storeAgeRecordAs(unorderedAgeID(r), m.namespaceOf(r), r.AgeIndexMs, m.vbuf)
+func (m *Machine) addToAgeIndex(r *state.Repo) {
+	if m.state.IsUnordered(r) {
+		r.AgeIndexMs, m.vbuf = m.state.LogTimeMs, record.AppendBytes(m.vbuf[:0], r.ID)
+		m.storeAgeRecordAs(unorderedAgeID(r), m.state.NamespaceOf(r), r.AgeIndexMs, m.vbuf)
 		return
 	}
-	if id := namespace.Of(r.id); id != m.ageNamespace {
+	if id := namespace.Of(r.ID); id != m.ageNamespace {
 		m.flushAgeIndex()
 		m.ageNamespace = id
 	}
-	r.AgeIndexMs = m.logTimeMs
-	m.ageNames = record.AppendBytes(m.ageNames, r.id)
+	r.AgeIndexMs = m.state.LogTimeMs
+	m.ageNames = record.AppendBytes(m.ageNames, r.ID)
 	if len(m.ageNames) >= maxAgeNames {
 		m.flushAgeIndex()
 	}
@@ -40,7 +41,7 @@ func (m *Machine) addToAgeIndex(r *repo) {
 // flushAgeIndex writes the repositories that addToAgeIndex has collected.
 func (m *Machine) flushAgeIndex() {
 	if len(m.ageNames) > 0 {
-		m.storeAgeRecord(m.findNamespace(m.ageNamespace), m.logTimeMs, m.ageNames)
+		m.storeAgeRecord(m.state.FindNamespace(m.ageNamespace), m.state.LogTimeMs, m.ageNames)
 		m.ageNames = m.ageNames[:0]
 	}
 }
@@ -51,7 +52,7 @@ type ageID struct {
 	n     uint32
 }
 
-func (m *Machine) storeAgeRecord(ns *namespaceState, at int64, names []byte) {
+func (m *Machine) storeAgeRecord(ns *state.Namespace, at int64, names []byte) {
 	m.storeAgeRecordAs(ageID{m.index, m.ageRecords}, ns, at, names)
 	m.ageRecords++
 }
@@ -60,24 +61,24 @@ func (m *Machine) storeAgeRecord(ns *namespaceState, at int64, names []byte) {
 // record.TableNamespaceAge starts with the namespace, so that a sweep by retention reads only namespaces that
 // are due. The repository names are stored under this key. The key in record.TableAgeOrder starts with the
 // time, so that a sweep by bytes finds the oldest packets of any namespace.
-func (m *Machine) storeAgeRecordAs(id ageID, ns *namespaceState, at int64, names []byte) {
+func (m *Machine) storeAgeRecordAs(id ageID, ns *state.Namespace, at int64, names []byte) {
 	key := m.ageKey(ns, at, id)
 	if m.eff.setNew(key, names); ns.Cfg.ID == namespace.Default {
 		return
 	}
-	m.eff.setNew(m.keys.AgeOrder(key), key[3:7])
+	m.eff.setNew(m.state.Keys.AgeOrder(key), key[3:7])
 	if ns.OldestMs == 0 || at < ns.OldestMs {
 		m.setOldest(ns, max(at, 1))
 	}
 }
 
 // ageKey returns the key under which an age record's repository names are stored. The key is newly allocated.
-func (m *Machine) ageKey(ns *namespaceState, at int64, id ageID) []byte {
+func (m *Machine) ageKey(ns *state.Namespace, at int64, id ageID) []byte {
 	if ns.Cfg.ID == namespace.Default {
-		return cloneKey(m.keys.Age(at, id.index, id.n))
+		return state.CloneKey(m.state.Keys.Age(at, id.index, id.n))
 	}
 	var suffix [record.AgeSuffixLen]byte
-	return cloneKey(m.keys.NamespaceAge(ns.Cfg.ID, record.AppendU32(record.AppendU64(record.AppendU64(suffix[:0], uint64(at)), id.index), id.n)))
+	return state.CloneKey(m.state.Keys.NamespaceAge(ns.Cfg.ID, record.AppendU32(record.AppendU64(record.AppendU64(suffix[:0], uint64(at)), id.index), id.n)))
 }
 
 // ageRecord is one record of the age index: a time and the encoded names of its repositories.
@@ -93,7 +94,7 @@ func (a *ageRecord) popRepo() (repo []byte, err error) {
 	d := decode.New(a.names)
 	repo = d.Bytes()
 	if d.Err() != nil {
-		return nil, corrupt(a.key, "age index")
+		return nil, state.Corrupt(a.key, "age index")
 	}
 	a.names = d.Rest()
 	return repo, nil
@@ -121,10 +122,10 @@ func (m *Machine) listAgeRecords(from, until int64, limit int) (out []ageRecord,
 // scanFrom visits the records of a time index with times in [from, until].
 func (m *Machine) scanFrom(table byte, from, until int64, visit func(k, v []byte) bool) error {
 	if from == 0 {
-		return m.scanDue(m.scan, table, until, visit)
+		return m.state.ScanDue(m.state.Scan, table, until, visit)
 	}
-	lower, upper := bytes.Clone(record.AppendU64(m.keys.Table(table), uint64(from))), bytes.Clone(record.AppendU64(m.keys.Table(table), uint64(until)+1))
-	return m.scan(lower, upper, visit)
+	lower, upper := bytes.Clone(record.AppendU64(m.state.Keys.Table(table), uint64(from))), bytes.Clone(record.AppendU64(m.state.Keys.Table(table), uint64(until)+1))
+	return m.state.Scan(lower, upper, visit)
 }
 
 // storeRemainingAges writes the record without the popped repositories, or deletes it if it is
@@ -133,26 +134,26 @@ func (m *Machine) storeRemainingAges(a *ageRecord) {
 	if len(a.names) == 0 {
 		m.eff.delete(a.key)
 		if a.ns != namespace.Default {
-			m.eff.delete(m.keys.AgeOrder(a.key))
+			m.eff.delete(m.state.Keys.AgeOrder(a.key))
 		}
 		return
 	}
 	m.eff.set(a.key, a.names)
 }
 
-func (m *Machine) setOldest(ns *namespaceState, at int64) {
+func (m *Machine) setOldest(ns *state.Namespace, at int64) {
 	ns.OldestMs = at
 	m.touchNamespace(ns)
 	m.indexRetention(ns)
 }
 
 // listNamespaceAges is listAgeRecords for one namespace, from its oldest record on.
-func (m *Machine) listNamespaceAges(ns *namespaceState, until int64, limit int) (out []ageRecord, err error) {
-	lower := cloneKey(m.keys.NamespaceAge(ns.Cfg.ID, record.AppendU64(nil, uint64(max(ns.OldestMs-1, 0)))))
-	upper := cloneKey(m.keys.NamespaceAge(ns.Cfg.ID, record.AppendU64(nil, uint64(until)+1)))
-	err = scanChecked(m.scan, lower, upper, func(k, v []byte) (bool, error) {
+func (m *Machine) listNamespaceAges(ns *state.Namespace, until int64, limit int) (out []ageRecord, err error) {
+	lower := state.CloneKey(m.state.Keys.NamespaceAge(ns.Cfg.ID, record.AppendU64(nil, uint64(max(ns.OldestMs-1, 0)))))
+	upper := state.CloneKey(m.state.Keys.NamespaceAge(ns.Cfg.ID, record.AppendU64(nil, uint64(until)+1)))
+	err = state.ScanChecked(m.state.Scan, lower, upper, func(k, v []byte) (bool, error) {
 		if len(k) != 7+record.AgeSuffixLen {
-			return false, corrupt(k, "age index")
+			return false, state.Corrupt(k, "age index")
 		}
 		out = append(out, ageRecord{ns: ns.Cfg.ID, atMs: int64(binary.BigEndian.Uint64(k[7:])), key: bytes.Clone(k), names: bytes.Clone(v)})
 		limit -= countNames(v)
@@ -164,15 +165,15 @@ func (m *Machine) listNamespaceAges(ns *namespaceState, until int64, limit int) 
 // listOldestAges is listAgeRecords for all namespaces together.
 func (m *Machine) listOldestAges(from, until int64, limit int) ([]ageRecord, error) {
 	list, err := m.listAgeRecords(from, until, limit)
-	if err != nil || len(m.namespaces.all) == 0 {
+	if err != nil || len(m.state.Namespaces.All) == 0 {
 		return list, err
 	}
 	others, err := m.listAgeOrder(from, until, limit)
 	for i := 0; i < len(others) && limit > 0 && err == nil; i++ {
 		a := others[i]
-		names, ok, getErr := m.get(a.key)
+		names, ok, getErr := m.state.Get(a.key)
 		if err = getErr; err == nil && !ok {
-			err = corrupt(a.key, "age index: the record is missing")
+			err = state.Corrupt(a.key, "age index: the record is missing")
 		}
 		a.names, limit = bytes.Clone(names), limit-countNames(names)
 		list = append(list, a)
@@ -184,11 +185,11 @@ func (m *Machine) listOldestAges(from, until int64, limit int) ([]ageRecord, err
 
 // listAgeOrder returns up to the given number of record.TableAgeOrder records with a time in [from, until]. It omits the repository names.
 func (m *Machine) listAgeOrder(from, until int64, limit int) (out []ageRecord, err error) {
-	prefix := cloneKey(m.keys.Table(record.TableNamespaceAge))
+	prefix := state.CloneKey(m.state.Keys.Table(record.TableNamespaceAge))
 	var failed error
 	err = m.scanFrom(record.TableAgeOrder, from, until, func(k, v []byte) bool {
 		if len(k) != 3+record.AgeSuffixLen || len(v) != 4 {
-			failed = corrupt(k, "age order")
+			failed = state.Corrupt(k, "age order")
 			return false
 		}
 		out = append(out, ageRecord{
@@ -201,9 +202,9 @@ func (m *Machine) listAgeOrder(from, until int64, limit int) (out []ageRecord, e
 
 // sweepNamespaces ends at most limit packets in the namespaces that are due, the longest due first.
 func (m *Machine) sweepNamespaces(limit int) (used int, err error) {
-	for used < limit && m.overview.retentionIsDue(m.logTimeMs) {
-		ns := m.findNamespace(m.overview.retention[0].id)
-		list, err := m.listNamespaceAges(ns, m.logTimeMs-int64(ns.limits.RetentionMs), limit-used)
+	for used < limit && m.state.Overview.RetentionIsDue(m.state.LogTimeMs) {
+		ns := m.state.FindNamespace(m.state.Overview.Retention[0].ID)
+		list, err := m.listNamespaceAges(ns, m.state.LogTimeMs-int64(ns.Limits.RetentionMs), limit-used)
 		if err != nil {
 			return used, err
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/protocol/envelope"
@@ -14,15 +15,15 @@ import (
 // applied index, to eff. The caller must make the writes in one atomic batch before the next call.
 // After an error the replica must stop: an entry is never skipped. Apply does not keep data.
 func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
-	if m.applied != 0 && index != m.applied+1 {
-		return fmt.Errorf("apply entry %d: out of order, the last applied entry is %d", index, m.applied)
+	if m.state.Applied != 0 && index != m.state.Applied+1 {
+		return fmt.Errorf("apply entry %d: out of order, the last applied entry is %d", index, m.state.Applied)
 	}
 	m.writeTo(eff)
 	m.index, m.manifest, m.removedGroups = index, m.manifest[:0], m.removedGroups[:0]
 	m.ageNames, m.ageRecords, m.removedNamespaces = m.ageNames[:0], 0, m.removedNamespaces[:0]
 	m.filteredTakers, m.examinedForEviction, m.rewrittenPackets = 0, 0, 0
-	m.applying, m.settled = true, settledRange{}
-	defer func() { m.writeTo(nil); m.applying, m.scratchOwner = false, runOwner{} }()
+	m.state.Applying, m.settled = true, settledRange{}
+	defer func() { m.writeTo(nil); m.state.Applying, m.state.ScratchOwner = false, state.RunOwner{} }()
 	if invariant.Broken(invariant.DedupApart) || invariant.Broken(invariant.ScheduleApart) {
 		m.makeDelayedWrites()
 	}
@@ -35,16 +36,16 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 		return fmt.Errorf("apply entry %d: %w", index, err)
 	}
 	if len(m.manifest) > 0 {
-		eff.setNew(m.keys.Manifest(index), m.manifest)
+		eff.setNew(m.state.Keys.Manifest(index), m.manifest)
 	}
 	m.flushAgeIndex()
 	m.storeGroupsAndStats()
 	eff.Results.Groups = m.GroupCount()
 	eff.Results.ActiveGroups = m.ActiveGroups() + m.filteredTakers
-	m.applied = index
-	eff.set(m.keys.Meta(record.MetaApplied), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
-	m.repos.trim()
-	m.packIdleNamespaces()
+	m.state.Applied = index
+	eff.set(m.state.Keys.Meta(record.MetaApplied), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
+	m.state.Repos.Trim()
+	m.state.PackIdleNamespaces()
 	return nil
 }
 
@@ -57,8 +58,8 @@ func (m *Machine) applyEntry(term uint64, data []byte) error {
 		m.eff.Results.Void = true
 		return nil
 	}
-	if env.TimeMs > m.logTimeMs {
-		m.logTimeMs, m.statsDirty = env.TimeMs, true
+	if env.TimeMs > m.state.LogTimeMs {
+		m.state.LogTimeMs, m.statsDirty = env.TimeMs, true
 	}
 	return eachCommand(data, m.applyCommand)
 }
@@ -147,50 +148,50 @@ func (m *Machine) applyConfigure(body []byte) error {
 	if err := c.Decode(body); err != nil {
 		return err
 	}
-	if c.Version <= m.cfg.Version {
+	if c.Version <= m.state.Cfg.Version {
 		return nil
 	}
-	old, wasBelow := m.cfg, !m.levelCorrected()
-	m.cfg = c
+	old, wasBelow := m.state.Cfg, !m.state.LevelCorrected()
+	m.state.Cfg = c
 	m.updateLimits(&old)
-	if wasBelow && m.levelCorrected() {
+	if wasBelow && m.state.LevelCorrected() {
 		m.scheduleUnblocking()
 	}
-	if old.FeatureLevel >= LevelCostly && old.FeatureLevel < LevelCombined && m.levelCombined() {
+	if old.FeatureLevel >= LevelCostly && old.FeatureLevel < LevelCombined && m.state.LevelCombined() {
 		if err := m.enterLevelCombined(); err != nil {
 			return err
 		}
 	}
 	if old.FeatureLevel < LevelInstantMarks {
-		for _, id := range m.overview.limited {
-			m.presumeSpare(m.namespace(id))
+		for _, id := range m.state.Overview.Limited {
+			m.presumeSpare(m.state.Namespace(id))
 		}
 	}
 	if old.FeatureLevel < LevelInstantMarks && old.Version > 0 || c.RetentionMs != old.RetentionMs {
 		m.retentionChanged()
 	}
 	m.vbuf = c.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Meta(record.MetaConfig), m.vbuf)
+	m.eff.set(m.state.Keys.Meta(record.MetaConfig), m.vbuf)
 	return nil
 }
 
 // touchedRecord is a lane or repository that the current entry must store or reindex.
 type touchedRecord struct {
-	g *group
-	r *repo
-	l *lane // nil: only the repository
+	g *state.Group
+	r *state.Repo
+	l *state.Lane // nil: only the repository
 }
 
-func (m *Machine) touchLane(g *group, r *repo, l *lane) {
-	if !l.touched {
-		l.touched = true
+func (m *Machine) touchLane(g *state.Group, r *state.Repo, l *state.Lane) {
+	if !l.Touched {
+		l.Touched = true
 		m.touched = append(m.touched, touchedRecord{g, r, l})
 	}
 }
 
-func (m *Machine) touchRepo(r *repo) {
-	if !r.touched {
-		r.touched = true
+func (m *Machine) touchRepo(r *state.Repo) {
+	if !r.Touched {
+		r.Touched = true
 		m.touched = append(m.touched, touchedRecord{r: r})
 	}
 }
@@ -219,7 +220,7 @@ func (m *Machine) storeGroupsAndStats() {
 	if m.statsDirty {
 		m.statsDirty = false
 		m.vbuf = m.appendStats(m.vbuf[:0])
-		m.eff.set(m.keys.Meta(record.MetaStats), m.vbuf)
+		m.eff.set(m.state.Keys.Meta(record.MetaStats), m.vbuf)
 	}
 }
 
@@ -229,17 +230,17 @@ func (m *Machine) ApplyConf(index uint64, conf []byte, eff *Effects) error {
 	if err := m.Apply(index, 0, nil, eff); err != nil {
 		return err
 	}
-	eff.set(m.keys.Meta(record.MetaRaftConf), conf)
+	eff.set(m.state.Keys.Meta(record.MetaRaftConf), conf)
 	return nil
 }
 
-func (m *Machine) storeRepo(r *repo) {
-	r.touched = false
+func (m *Machine) storeRepo(r *state.Repo) {
+	r.Touched = false
 	m.vbuf = r.Append(m.vbuf[:0])
-	key := m.keys.Repo(r.id)
+	key := m.state.Keys.Repo(r.ID)
 	m.eff.set(key, m.vbuf)
-	if !r.stored {
-		r.stored = true
-		m.addToRepoFilter(r.filterHash)
+	if !r.Stored {
+		r.Stored = true
+		m.addToRepoFilter(r.FilterHash)
 	}
 }

@@ -1,77 +1,10 @@
 package repository
 
-// Code is Apply's decision on one packet, grant or settlement.
-type Code uint8
-
-// The codes. For a packet, OK and Duplicate come with a sequence.
-const (
-	OK               Code = iota
-	Duplicate             // accepted before; Seq is the original's sequence
-	Gap                   // earlier positions are missing; Expected is the next valid one
-	Fenced                // a newer epoch of this producer is known
-	UnknownProducer       // the producer has no record, and the position is above 1
-	BacklogFull           // the repository has reached its backlog limit
-	TooOld                // the position is outside Config.ProducerWindowItems, so its receipt is no longer stored
-	Stale                 // not the lease's token
-	Leased                // the lane is already leased
-	NotReady              // the lane backs off, or its head is delayed
-	Empty                 // nothing waits in the lane
-	Halted                // the lane is blocked by a dead letter, is being parked, or waits for a walk
-	UnknownGroup          // this partition does not know the group
-	BadSettlement         // not a prefix of the lease's packets
-	Void                  // proposed in another term: nothing happened
-	NameNotAllowed        // the repository does not exist, and its name is not allowed for a new one
-	UnknownNamespace      // this partition does not know the namespace, or has dropped it
-	NamespaceFull         // the namespace has reached Limits.DiskBytes
-	Paused                // the group is paused
-	Limited               // the partition's share of a limit is used up, the group is held, or the grant lacks a cost
-)
-
-// PublishResult is Apply's decision on one packet.
-type PublishResult struct {
-	Seq            Seq
-	Expected       uint64
-	Code           Code
-	ContentDiffers bool
-}
-
-// GrantedPacket is one packet under a lease.
-type GrantedPacket struct {
-	Seq        Seq
-	Ref        Ref
-	AcceptedMs int64     // log time
-	RedriveOf  Seq       // the dead letter that it was redriven from; 0: never redriven
-	FirstSeq   Seq       // the original sequence of a redriven packet; 0: never redriven
-	Replaces   *Replaced // the packets that this packet has superseded, or nil
-}
-
-// GrantResult is the outcome of one grant.
-type GrantResult struct {
-	Code            Code
-	Token           Token
-	Priority        Priority
-	Attempt         uint32 // of the first packet; the others are at attempt 1
-	Packets         []GrantedPacket
-	ReadyMs         int64 // with NotReady: the log time at which the lane is ready
-	More            bool  // the granted priority may have more packets
-	OtherPriorities bool  // the lane has packets of other priorities
-	Suspect         bool  // all earlier attempts at the first packet ended by lease expiry
-}
-
 // SettleOutcome is the outcome of one settlement.
 type SettleOutcome struct {
 	Code  Code
 	Ended bool // the lease is over
 	Dead  bool // the failed packet is a dead letter now
-}
-
-// LaneEvent notifies the leader that a lane is ready, or will be at ReadyMs.
-type LaneEvent struct {
-	Group    GroupID
-	Repo     string
-	Priority Priority
-	ReadyMs  int64 // 0: at once
-	Matched  bool  // one of its packets matched the group's variant; ReadyLanes does not set this
 }
 
 // DeadLetterCount counts an entry's new dead letters of one group and reason, for metrics.

@@ -29,6 +29,7 @@ func filteredGroup(id GroupID, f Filter) func(*EntryBuilder) {
 }
 
 func ofKinds(kinds ...string) Filter { return Filter{Kinds: kinds} }
+
 func ofRepos(repos ...string) Filter { return Filter{Repos: repos} }
 
 // publishKinds publishes one packet of each kind in one entry.
@@ -123,9 +124,9 @@ func TestUninterestedGroupsCostNothing(t *testing.T) {
 		before := *rep.state
 		for _, repo := range []string{"team-x/a", "team-x/b", "team-x/a"} {
 			res := c.publishKinds(repo, "kind-x", "kind-")
-			list = append(list, res.ActiveGroups, rep.eff.Len(), len(c.first().cached(repo).lanes))
+			list = append(list, res.ActiveGroups, rep.eff.Len(), len(c.first().cached(repo).Lanes))
 			c.complete(1, repo, 2)
-			list = append(list, rep.eff.Len(), len(c.first().cached(repo).lanes), len(c.first().groupsOf(c.first().cached(repo))))
+			list = append(list, rep.eff.Len(), len(c.first().cached(repo).Lanes), len(c.first().state.GroupsOf(c.first().cached(repo))))
 		}
 		return append(list, rep.state.gets-before.gets, rep.state.scans-before.scans, rep.state.visits-before.visits)
 	}

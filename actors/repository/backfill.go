@@ -5,20 +5,11 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
-
-// isIndexed reports whether the group's ready index already covers the repository. If not, the
-// backfill will index it.
-func (g *group) isIndexed(repo string) bool {
-	return g.Backfill == nil || bytes.Compare(record.AppendRepo(nil, repo), g.Backfill) <= 0
-}
-
-func (g *group) needsBackfill() bool {
-	return g.Backfill != nil && (len(g.Backfill) > 0 || g.Cfg.TimeToLiveMs != 0 || g.Cfg.Start == StartTime)
-}
 
 // applyBackfill indexes a group's lanes in repositories that got packets before the group was
 // created, or while it was dormant.
@@ -28,7 +19,7 @@ func (m *Machine) applyBackfill(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode backfill: %w", d.Err())
 	}
-	g := m.group(gid)
+	g := m.state.Group(gid)
 	if g == nil || g.Backfill == nil {
 		return nil
 	}
@@ -41,7 +32,7 @@ func (m *Machine) applyBackfill(body []byte) error {
 		return err
 	}
 	room := max(limit-n, 0)
-	names, err := m.repoNames(g.ns.Cfg.ID, g.Backfill, room)
+	names, err := m.repoNames(g.Namespace.Cfg.ID, g.Backfill, room)
 	if err != nil {
 		return err
 	}
@@ -62,22 +53,22 @@ func (m *Machine) applyBackfill(body []byte) error {
 
 // repoNames returns at most limit of a namespace's repository names above after, escaped as in keys.
 func (m *Machine) repoNames(id namespace.ID, after []byte, limit int) ([][]byte, error) {
-	prefix := bytes.Clone(m.keys.Table(record.TableRepo))
+	prefix := bytes.Clone(m.state.Keys.Table(record.TableRepo))
 	lower := record.AppendEscapedPrefix(bytes.Clone(prefix), id)
 	upper := storage.PrefixEnd(lower)
-	if id == namespace.Default && len(m.namespaces.all) > 0 {
+	if id == namespace.Default && len(m.state.Namespaces.All) > 0 {
 		upper = append(bytes.Clone(prefix), 0xff) // where the other namespaces start
 	}
 	if len(after) > 0 {
 		lower = append(append(bytes.Clone(prefix), after...), 0) // exclude after itself
 	}
 	var names [][]byte
-	err := scanChecked(m.scan, lower, upper, func(k, _ []byte) (bool, error) {
+	err := state.ScanChecked(m.state.Scan, lower, upper, func(k, _ []byte) (bool, error) {
 		if len(names) == limit {
 			return false, nil
 		}
 		if _, rest, ok := record.SplitRepo(k[len(prefix):]); !ok || len(rest) > 0 {
-			return false, corrupt(k, "repository key")
+			return false, state.Corrupt(k, "repository key")
 		}
 		names = append(names, bytes.Clone(k[len(prefix):]))
 		return true, nil
@@ -86,15 +77,15 @@ func (m *Machine) repoNames(id namespace.ID, after []byte, limit int) ([][]byte,
 }
 
 // backfillRepo indexes the group's lane of one repository, and counts about limit of its packets.
-func (m *Machine) backfillRepo(g *group, escaped []byte, limit int) (counted int, err error) {
+func (m *Machine) backfillRepo(g *state.Group, escaped []byte, limit int) (counted int, err error) {
 	g.Backfill = append(g.Backfill[:0], escaped...)
 	g.StartCount.Priority, g.StartCount.Seq = 0, 0
 	name, _, _ := record.SplitRepo(escaped)
-	r, err := m.loadRepo(name)
+	r, err := m.state.LoadRepo(name)
 	if err != nil || r.RetainedPackets() == 0 {
 		return 0, err
 	}
-	l, err := m.loadLane(g, r)
+	l, err := m.state.LoadLane(g, r)
 	if err != nil {
 		return 0, err
 	}
@@ -102,31 +93,14 @@ func (m *Machine) backfillRepo(g *group, escaped []byte, limit int) (counted int
 	return m.continueStartCount(g, limit)
 }
 
-// hasCounted reports whether a waiting packet of the entry at index is included in the group's
-// waiting count.
-func (g *group) hasCounted(repo string, priority Priority, seq Seq, index uint64) bool {
-	return g.Backfill == nil || g.Cfg.Start != StartTime || index > g.StartCount.Until || g.countReached(repo, priority, seq)
-}
-
-func (g *group) countReached(repo string, priority Priority, seq Seq) bool {
-	c := &g.StartCount
-	switch bytes.Compare(record.AppendRepo(nil, repo), g.Backfill) {
-	case -1:
-		return true
-	case 1:
-		return false
-	}
-	return priority < c.Priority || priority == c.Priority && seq <= c.Seq
-}
-
 // continueStartCount counts about limit more waiting packets in the backfill's current repository.
 // Only StartTime groups need this: the others know their count from the start.
-func (m *Machine) continueStartCount(g *group, limit int) (n int, err error) {
+func (m *Machine) continueStartCount(g *state.Group, limit int) (n int, err error) {
 	if g.Cfg.Start != StartTime || len(g.Backfill) == 0 || g.StartCount.Until == 0 {
 		return 0, nil
 	}
 	name, _, _ := record.SplitRepo(g.Backfill)
-	r, l, err := m.loadRepoLane(g, name)
+	r, l, err := m.state.LoadRepoLane(g, name)
 	if err != nil {
 		return 0, err
 	}
@@ -139,7 +113,7 @@ func (m *Machine) continueStartCount(g *group, limit int) (n int, err error) {
 	return n, nil
 }
 
-func (m *Machine) countPriority(g *group, r *repo, l *lane, limit int) (n int, finished bool, err error) {
+func (m *Machine) countPriority(g *state.Group, r *state.Repo, l *state.Lane, limit int) (n int, finished bool, err error) {
 	c := &g.StartCount
 	s := &r.Priorities[c.Priority]
 	if s.Count == 0 {
@@ -147,15 +121,15 @@ func (m *Machine) countPriority(g *group, r *repo, l *lane, limit int) (n int, f
 	}
 	after := max(c.Seq, l.Cursors[c.Priority], s.First-1)
 	if l.Gaps[c.Priority] > 0 {
-		list, err := m.listOutsideGaps(g, r, l, c.Priority, after, s.Last, max(limit, 1))
+		list, err := m.state.ListOutsideGaps(g, r, l, c.Priority, after, s.Last, max(limit, 1))
 		for ; n < len(list) && list[n].Ref.Index <= c.Until; n++ {
 			c.Seq = list[n].Info.Seq
 		}
 		m.addWaiting(g, c.Priority, uint64(n))
 		return n, n < max(limit, 1), err
 	}
-	for w := m.iterateRuns(r, nil, c.Priority, after+1); ; {
-		x, err := w.next()
+	for w := m.state.IterateRuns(r, nil, c.Priority, after+1); ; {
+		x, err := w.Next()
 		if err != nil || x == nil || x.Index > c.Until {
 			return n, true, err
 		}
@@ -169,12 +143,12 @@ func (m *Machine) countPriority(g *group, r *repo, l *lane, limit int) (n int, f
 }
 
 // reindexLanes makes maintenance index all of a group's lanes again, after a change of their ready times.
-func (m *Machine) reindexLanes(g *group) {
+func (m *Machine) reindexLanes(g *state.Group) {
 	switch {
-	case g.isDormant():
+	case g.IsDormant():
 	case g.Backfill != nil && g.StartCount.Until != 0: // a backfill that counts packets cannot restart, so let a walk index the lanes
 		m.queueCompare(g)
 	default: // Start at a name that sorts before all of the namespace's repositories. An empty name would mark the group as dormant.
-		g.Backfill, g.StartCount = append(record.AppendEscapedPrefix(nil, g.ns.Cfg.ID), 0), record.StartCount{}
+		g.Backfill, g.StartCount = append(record.AppendEscapedPrefix(nil, g.Namespace.Cfg.ID), 0), record.StartCount{}
 	}
 }

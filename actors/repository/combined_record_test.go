@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -11,17 +12,17 @@ import (
 // combinedRecords returns the golden records of LevelCombined.
 func combinedRecords() []goldenRecord {
 	const at = 1_700_000_000_123
-	place, by := wire.ParsePlace("eu/300"), comparison{77, "kind", true}
-	span := kindSpan{repo: "acme/api", priority: PriorityNormal, low: 5, high: 9}
-	span.addValue(7, by, wire.AppendPacket(nil, &wire.PacketFields{Kind: "deploy", Root: "eu/300"}))
+	place, by := wire.ParsePlace("eu/300"), state.Comparison{Index: 77, By: "kind", LevelCombined: true}
+	span := state.KindSpan{Repo: "acme/api", Priority: PriorityNormal, Low: 5, High: 9}
+	span.AddValue(7, by, wire.AppendPacket(nil, &wire.PacketFields{Kind: "deploy", Root: "eu/300"}))
 	id := record.ID{Seq: 7, AtMs: at, CRC: 9, IDExtras: record.IDExtras{Origin: place, ByContent: true, ResultUntilMs: at + hour}}
-	v := record.Valued{Hash: span.values[0].hash, Oldest: 7, SinceMs: at, ValuedExtras: record.ValuedExtras{Age: place, TTLMs: hour, PeerPriority: PriorityLow, PeerSeq: 6}}
+	v := record.Valued{Hash: span.Values[0].Hash, Oldest: 7, SinceMs: at, ValuedExtras: record.ValuedExtras{Age: place, TTLMs: hour, PeerPriority: PriorityLow, PeerSeq: 6}}
 	l := record.Lane{LaneExtras: record.LaneExtras{Valued: 1, LongestWait: [Priorities]record.Wait{PriorityNormal: {Seq: 7, SinceMs: at}}}}
 	return []goldenRecord{
 		{"value/id-extras", id.Append(nil)},
 		{"value/valued-extras", v.Append(nil)},
 		{"value/lane-longest-wait", l.Append(nil)},
-		{"entry/compare-ages", entry(1, walkOf(&WalkStep{Group: 3, limit: 100, comparison: by, kinds: kindFindings{span}}))},
+		{"entry/compare-ages", entry(1, walkOf(&WalkStep{Group: 3, Limit: 100, Comparison: by, Kinds: state.KindFindings{span}}))},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 )
@@ -64,24 +65,6 @@ const (
 
 	commandHeader = 6
 )
-
-// PublishPacket is one packet of a publish command. AddPacket copies its slices.
-type PublishPacket struct {
-	Raw            []byte // the packet's protobuf bytes, as sent; from LevelPacked on they may be packed
-	Tail           []byte // appended to Raw, so that adding a missing checksum needs no copy
-	RawCRC         uint32 // CRC-32C of Raw and Tail
-	ContentCRC     uint32
-	Priority       Priority
-	ID             []byte
-	Producer       []byte // empty: no position
-	Epoch          uint64
-	Sequence       uint64
-	TTLMs          uint64 // 0: none
-	DeliverAfterMs uint64
-	// RequireRepo makes Apply refuse the packet if its repository does not exist yet. Set it only
-	// if [View.RestrictsNames] returns true.
-	RequireRepo bool
-}
 
 // Grant requests a lease on one lane.
 type Grant struct {
@@ -174,7 +157,4 @@ func eachCommand(data []byte, visit func(kind byte, body []byte, off int) error)
 	return nil
 }
 
-// maxLimit caps the limit of any one command.
-const maxLimit = 1 << 20
-
-func readLimit(d *decode.Decoder) int { return int(min(d.Uvarint(), maxLimit)) }
+func readLimit(d *decode.Decoder) int { return int(min(d.Uvarint(), state.MaxLimit)) }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -25,9 +26,9 @@ func costlyRecords(g record.Group) []goldenRecord {
 	l := record.Lane{Cursors: [Priorities]Seq{4, 5, 6}, LaneExtras: record.LaneExtras{
 		Gaps: [Priorities]uint32{PriorityNormal: 2}, GapFloors: [Priorities]Seq{PriorityNormal: 9}, Valued: 3, OutputThrough: 6, Charge: &record.Charge{AtMs: at, Packets: 1, Cost: 1200, HoldEpoch: 7},
 	}}
-	span := kindSpan{repo: "acme/api", priority: PriorityNormal, low: 5, high: 9}
-	span.addValue(7, comparison{by: "meta:branch"}, wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Metadata: map[string]string{"branch": "main"}}))
-	v := record.Valued{Priority: PriorityLow, Seq: 300, Hash: span.values[0].hash, Replaces: 4, Oldest: 7, SinceMs: at}
+	span := state.KindSpan{Repo: "acme/api", Priority: PriorityNormal, Low: 5, High: 9}
+	span.AddValue(7, state.Comparison{By: "meta:branch"}, wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Metadata: map[string]string{"branch": "main"}}))
+	v := record.Valued{Priority: PriorityLow, Seq: 300, Hash: span.Values[0].Hash, Replaces: 4, Oldest: 7, SinceMs: at}
 	repo := []byte("acme/api")
 	return []goldenRecord{
 		{"value/group-costly", g.Append(nil)},
@@ -35,18 +36,18 @@ func costlyRecords(g record.Group) []goldenRecord {
 		{"value/gap", (&record.Gap{First: 300, Last: 400}).Append(nil)},
 		{"value/valued", v.Append(nil)},
 		{"value/newest", v.AppendPlace(nil)},
-		{"value/oldest-metadata", span.values[0].metadata},
-		{"value/superseded", (&record.Outcome{Flags: record.ResultSkipped, UntilMs: at, Skipped: byte(skippedBySuccessor), Successor: 300}).Append(nil)},
+		{"value/oldest-metadata", span.Values[0].Metadata},
+		{"value/superseded", (&record.Outcome{Flags: record.ResultSkipped, UntilMs: at, Skipped: byte(state.SkippedBySuccessor), Successor: 300}).Append(nil)},
 		{"value/borrower", (&record.Borrower{Loan: loan, Used: Amount{ResourceCost: 50_000}, UsedMs: at}).Append(nil)},
 		{"value/output", (&record.Output{Run: 500, Attempt: 2, Size: MaxOutputBytes, Truncated: true, TTLMs: hour, UntilMs: at}).Append(nil)},
-		{"key/gap", cloneKey(keys.Gap(3, "acme/api", PriorityNormal, 400))},
-		{"key/valued", cloneKey(keys.Valued(3, "acme/api", PriorityLow, 300))},
-		{"key/newest", cloneKey(keys.Newest(3, "acme/api", v.Hash))},
-		{"key/oldest-metadata", cloneKey(keys.OldestMetadata(3, "acme/api", 7))},
-		{"key/borrower", cloneKey(keys.Borrower(3, 5))},
-		{"key/output", cloneKey(keys.Output(3, "acme/api", 7))},
-		{"key/output-page", cloneKey(keys.OutputPage(3, "acme/api", 7, 2))},
-		{"key/expiry", cloneKey(keys.Expiry(at, 3, "acme/api", 7))},
+		{"key/gap", state.CloneKey(keys.Gap(3, "acme/api", PriorityNormal, 400))},
+		{"key/valued", state.CloneKey(keys.Valued(3, "acme/api", PriorityLow, 300))},
+		{"key/newest", state.CloneKey(keys.Newest(3, "acme/api", v.Hash))},
+		{"key/oldest-metadata", state.CloneKey(keys.OldestMetadata(3, "acme/api", 7))},
+		{"key/borrower", state.CloneKey(keys.Borrower(3, 5))},
+		{"key/output", state.CloneKey(keys.Output(3, "acme/api", 7))},
+		{"key/output-page", state.CloneKey(keys.OutputPage(3, "acme/api", 7, 2))},
+		{"key/expiry", state.CloneKey(keys.Expiry(at, 3, "acme/api", 7))},
 		{"entry/grant-costed", entry(1, func(e *EntryBuilder) {
 			e.AddGrant(&Grant{Group: 3, Repo: repo, Session: []byte("ci-7"), MaxPackets: 32, MaxBytes: 1 << 20, LeaseMs: 30000, InTurn: true, Cost: 1200, CostOf: 7})
 		})},
@@ -59,7 +60,7 @@ func costlyRecords(g record.Group) []goldenRecord {
 			func(e *EntryBuilder) { e.AddRecharge(3, repo, 500) }))},
 		{"entry/output", entry(1, outputOf(OutputWrite{Group: 3, Repo: repo, Token: 500, Seq: 7, Offset: 300, Data: []byte("text"), Kind: []byte("review"), Tag: 9}))},
 		{"entry/cancel-in-group", entry(1, cancelInOf(3, "acme/api", 7))},
-		{"entry/compare", entry(1, walkOf(&WalkStep{Group: 3, limit: 100, comparison: comparison{index: 77, by: "meta:branch"}, kinds: kindFindings{span}}))},
+		{"entry/compare", entry(1, walkOf(&WalkStep{Group: 3, Limit: 100, Comparison: state.Comparison{Index: 77, By: "meta:branch"}, Kinds: state.KindFindings{span}}))},
 	}
 }
 

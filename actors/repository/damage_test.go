@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
@@ -56,7 +57,7 @@ func damageEachRecord(t *testing.T, what string, rep *testReplica, keyOnly []byt
 	var sound Effects
 	for n := 0; ; n++ {
 		r := &damagingReader{Reader: rep.state}
-		m := testkit.Must(New(rep.m.keys.Partition, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10}))
+		m := testkit.Must(New(rep.m.state.Keys.Partition, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10}))
 		if r.n = n; n == 0 {
 			testkit.Equal(t, what, call(m, &sound), nil)
 			continue
@@ -67,11 +68,11 @@ func damageEachRecord(t *testing.T, what string, rep *testReplica, keyOnly []byt
 		case r.n > 0:
 			return
 		case err == nil && slices.Contains(keyOnly, r.table):
-			testkit.Equal(t, what+": writes", eff.ops, sound.ops)
+			testkit.Equal(t, what+": writes", eff.overlay.Ops, sound.overlay.Ops)
 		case !errors.As(err, &corrupt):
 			t.Errorf("%s: a record of table %#x is damaged, and the error is %v", what, r.table, err)
 		default:
-			m.keys.Repo("another key") // the error outlives the next key
+			m.state.Keys.Repo("another key") // the error outlives the next key
 			testkit.Equal(t, what+": the key in the error", corrupt.Key, r.key)
 		}
 	}
@@ -151,7 +152,7 @@ func TestTruncatedCommandsStopTheReplica(t *testing.T) {
 		func(e *EntryBuilder) { e.AddRecharge(1, []byte("a"), 1) },
 		outputOf(OutputWrite{Group: 1, Data: []byte("x")}),
 		cancelInOf(1, "a", 1),
-		walkOf(&WalkStep{Group: 1, comparison: comparison{index: 300, by: "kind"}}),
+		walkOf(&WalkStep{Group: 1, Comparison: state.Comparison{Index: 300, By: "kind"}}),
 	} {
 		whole := entry(1, add)
 		testkit.Equal(t, "whole", refused(whole), false)

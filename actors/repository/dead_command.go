@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 )
 
@@ -50,7 +51,7 @@ func (m *Machine) applyDeadLetters(body []byte) error {
 		return fmt.Errorf("decode command about dead letters: %w", d.Err())
 	}
 	out := DeadOutcome{Code: UnknownGroup}
-	if g := m.group(f.Group); g != nil {
+	if g := m.state.Group(f.Group); g != nil {
 		var err error
 		if out, err = m.redriveOrDiscard(g, action, &f, limit); err != nil {
 			return err
@@ -61,7 +62,7 @@ func (m *Machine) applyDeadLetters(body []byte) error {
 	return nil
 }
 
-func (m *Machine) redriveOrDiscard(g *group, action DeadAction, f *DeadFilter, limit int) (out DeadOutcome, err error) {
+func (m *Machine) redriveOrDiscard(g *state.Group, action DeadAction, f *DeadFilter, limit int) (out DeadOutcome, err error) {
 	var list []DeadLetter
 	if list, out.Examined, out.Next, err = m.selectDeadLetters(f, limit); err != nil {
 		return out, err
@@ -84,12 +85,12 @@ func (m *Machine) redriveOrDiscard(g *group, action DeadAction, f *DeadFilter, l
 
 // selectDeadLetters examines the next limit dead letters and returns those that match f.
 func (m *Machine) selectDeadLetters(f *DeadFilter, limit int) (list []DeadLetter, seen int, next []byte, err error) {
-	lower, upper := deadRange(m.keys.GroupPrefix(record.TableDead, f.Group), f.Repo, f.After)
+	lower, upper := state.DeadRange(m.state.Keys.GroupPrefix(record.TableDead, f.Group), f.Repo, f.After)
 	if f.Seq != 0 {
-		lower = bytes.Clone(m.keys.Dead(f.Group, string(f.Repo), f.Seq))
+		lower = bytes.Clone(m.state.Keys.Dead(f.Group, string(f.Repo), f.Seq))
 		upper = append(bytes.Clone(lower), 0)
 	}
-	if list, next, err = m.listDead(m.scan, f.Group, lower, upper, limit); f.Seq != 0 { // a single dead letter has no next page
+	if list, next, err = m.state.ListDead(m.state.Scan, f.Group, lower, upper, limit); f.Seq != 0 { // a single dead letter has no next page
 		next = nil
 	}
 	seen = len(list)

@@ -18,7 +18,7 @@ func TestDeadLetterCountsDecodeNoNamespace(t *testing.T) {
 			rep.next(publishOf(repo, packet("x")))
 			x := rep.next(grantOf(g, repo, 1)).Grants[0]
 			rep.next(settleOf(Settle{Group: g, Repo: []byte(repo), Token: x.Token, Kind: SettleDead, Failed: x.Packets[0].Seq}))
-			want[rep.m.group(g).Cfg.Name]++
+			want[rep.m.state.Group(g).Cfg.Name]++
 		}
 	}
 	got := map[string]uint64{}
@@ -33,14 +33,14 @@ func TestDeadLetterCountsDecodeNoNamespace(t *testing.T) {
 	check("after a start")
 
 	for g := GroupID(1); g <= 2; g++ {
-		delete(want, rep.m.group(g).Cfg.Name)
+		delete(want, rep.m.state.Group(g).Cfg.Name)
 	}
-	want[rep.m.group(5).Cfg.Name]--
+	want[rep.m.state.Group(5).Cfg.Name]--
 	rep.next(together(dropOf(1), dropNamespaceOf(2), func(e *EntryBuilder) { e.AddDeadLetters(DeadDiscard, &DeadFilter{Group: 5}, 1) }))
 	check("after deletions")
 
-	rep.m.namespaces.maxQueued = 0
-	rep.m.packIdleNamespaces()
+	rep.m.state.Namespaces.MaxQueued = 0
+	rep.m.state.PackIdleNamespaces()
 	check("all packed")
 	if allocations := testing.AllocsPerRun(1, count); allocations > n/10 {
 		t.Errorf("%v allocations: namespaces are decoded", allocations)

@@ -5,43 +5,44 @@ import (
 	"encoding/binary"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // addDeadLetter stores a packet as a dead letter of the group. h holds the packet's attempts. The
 // caller advances the cursor. A packet that a pending mark passes ends without a dead letter, unless a
 // worker has failed it.
-func (m *Machine) addDeadLetter(g *group, r *repo, priority Priority, x *record.Packet, reason Reason, h *record.HeadAttempts) error {
+func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority, x *record.Packet, reason Reason, h *record.HeadAttempts) error {
 	seq := x.Info.Seq
 	if g.Walk != nil {
 		if reason == ReasonExpired || reason == ReasonRetention || reason == ReasonParked {
-			if !m.levelInstantMarks() && g.willPass(r.id, x) {
+			if !m.state.LevelInstantMarks() && g.WillPass(r.ID, x) {
 				return nil
 			}
-			if l, err := m.cachedLane(g, r); err != nil || m.skipIfMarked(g, r, l, priority, x) {
+			if l, err := m.state.CachedLane(g, r); err != nil || m.skipIfMarked(g, r, l, priority, x) {
 				return err
 			}
 		}
 		// After a seek, the packet may already have a dead letter. Deleting the old dead letter cannot lose
 		// the payload, because the packet's run still refers to the payload.
 		if g.Dead > 0 {
-			if err := m.deleteDeadIfAny(g, r.id, seq); err != nil {
+			if err := m.deleteDeadIfAny(g, r.ID, seq); err != nil {
 				return err
 			}
 		}
 	}
 	dead := record.Dead{
-		Reason: reason, Priority: priority, Attempts: h.Attempts, AtMs: m.logTimeMs, AcceptedMs: x.AcceptedMs,
+		Reason: reason, Priority: priority, Attempts: h.Attempts, AtMs: m.state.LogTimeMs, AcceptedMs: x.AcceptedMs,
 		RedriveOf: x.RedriveOf, Ref: x.Ref, Failures: h.Failures, EarlierSeqs: x.EarlierSeqs,
 	}
-	if x.Info.DeliverAtMs > m.logTimeMs && m.levelCorrected() {
+	if x.Info.DeliverAtMs > m.state.LogTimeMs && m.state.LevelCorrected() {
 		dead.DeliverAtMs = x.Info.DeliverAtMs
 	}
 	m.vbuf = dead.Append(m.vbuf[:0])
-	key := m.keys.Dead(g.Cfg.ID, r.id, seq)
-	g.deadFloor.NoteWrite(key)
+	key := m.state.Keys.Dead(g.Cfg.ID, r.ID, seq)
+	g.DeadFloor.NoteWrite(key)
 	m.eff.set(key, m.vbuf)
-	m.eff.set(m.keys.DeadAge(m.logTimeMs, g.Cfg.ID, r.id, seq), nil)
-	m.addPayloadRef(&x.Ref, record.PayloadDead, g.Cfg.ID, r.id, seq)
+	m.eff.set(m.state.Keys.DeadAge(m.state.LogTimeMs, g.Cfg.ID, r.ID, seq), nil)
+	m.addPayloadRef(&x.Ref, record.PayloadDead, g.Cfg.ID, r.ID, seq)
 	m.spillSeparately(x.Ref)
 	g.Dead++
 	m.touchGroup(g)
@@ -50,7 +51,7 @@ func (m *Machine) addDeadLetter(g *group, r *repo, priority Priority, x *record.
 }
 
 // endHead turns the first unsettled packet of a priority into a dead letter that records its attempts, and advances the cursor.
-func (m *Machine) endHead(g *group, r *repo, l *lane, priority Priority, h *record.Packet, reason Reason) error {
+func (m *Machine) endHead(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, h *record.Packet, reason Reason) error {
 	attempts := l.Heads[priority].ForPacket(h.Info.Seq)
 	if err := m.addDeadLetter(g, r, priority, h, reason, &attempts); err != nil {
 		return err
@@ -59,8 +60,8 @@ func (m *Machine) endHead(g *group, r *repo, l *lane, priority Priority, h *reco
 }
 
 // deleteDeadIfAny deletes a packet's dead letter, if it has one. It does not update the lane.
-func (m *Machine) deleteDeadIfAny(g *group, repo string, seq Seq) error {
-	x, ok, err := m.loadDead(g.Cfg.ID, repo, seq)
+func (m *Machine) deleteDeadIfAny(g *state.Group, repo string, seq Seq) error {
+	x, ok, err := m.state.LoadDead(g.Cfg.ID, repo, seq)
 	if ok {
 		m.deleteDeadLetter(g, repo, seq, &x)
 	}
@@ -68,9 +69,9 @@ func (m *Machine) deleteDeadIfAny(g *group, repo string, seq Seq) error {
 }
 
 // deleteDeadLetter deletes a dead letter, and its payload if that was the last reference.
-func (m *Machine) deleteDeadLetter(g *group, repo string, seq Seq, x *record.Dead) {
-	m.eff.delete(m.keys.Dead(g.Cfg.ID, repo, seq))
-	m.eff.delete(m.keys.DeadAge(x.AtMs, g.Cfg.ID, repo, seq))
+func (m *Machine) deleteDeadLetter(g *state.Group, repo string, seq Seq, x *record.Dead) {
+	m.eff.delete(m.state.Keys.Dead(g.Cfg.ID, repo, seq))
+	m.eff.delete(m.state.Keys.DeadAge(x.AtMs, g.Cfg.ID, repo, seq))
 	m.dropPayloadRef(&x.Ref, record.PayloadDead, g.Cfg.ID, repo, seq)
 	g.Dead -= min(1, g.Dead)
 	m.touchGroup(g)
@@ -78,7 +79,7 @@ func (m *Machine) deleteDeadLetter(g *group, repo string, seq Seq, x *record.Dea
 
 // sweepDead deletes at most limit dead letters that are past the dead letter retention.
 func (m *Machine) sweepDead(limit int) error {
-	list, err := m.listDue(record.TableDeadAge, m.logTimeMs-int64(m.cfg.DeadRetentionMs), limit)
+	list, err := m.listDue(record.TableDeadAge, m.state.LogTimeMs-int64(m.state.Cfg.DeadRetentionMs), limit)
 	if err != nil {
 		return err
 	}
@@ -86,14 +87,14 @@ func (m *Machine) sweepDead(limit int) error {
 		id := list[i].suffix
 		name, seq, ok := record.SplitSeq(id[min(4, len(id)):])
 		if !ok {
-			return corrupt(list[i].key, "dead letter age index")
+			return state.Corrupt(list[i].key, "dead letter age index")
 		}
 		m.eff.delete(list[i].key)
 		m.eff.Results.WorkDone++
 		gid := GroupID(binary.BigEndian.Uint32(id))
-		if g := m.group(gid); g != nil {
+		if g := m.state.Group(gid); g != nil {
 			_, err = m.discardDeadLetter(g, string(name), seq)
-		} else if g = m.deletedGroup(gid); g != nil { // a deleted group's lanes need no update
+		} else if g = m.state.DeletedGroup(gid); g != nil { // a deleted group's lanes need no update
 			err = m.deleteDeadIfAny(g, string(name), seq)
 		}
 		if err != nil {
@@ -104,8 +105,8 @@ func (m *Machine) sweepDead(limit int) error {
 }
 
 // loadDeadWithLane loads a dead letter with its repository and lane; x is nil if there is none.
-func (m *Machine) loadDeadWithLane(g *group, name string, seq Seq) (x *record.Dead, r *repo, l *lane, err error) {
-	dead, ok, err := m.loadDead(g.Cfg.ID, name, seq)
+func (m *Machine) loadDeadWithLane(g *state.Group, name string, seq Seq) (x *record.Dead, r *state.Repo, l *state.Lane, err error) {
+	dead, ok, err := m.state.LoadDead(g.Cfg.ID, name, seq)
 	if err != nil || !ok {
 		return nil, nil, nil, err
 	}
@@ -114,7 +115,7 @@ func (m *Machine) loadDeadWithLane(g *group, name string, seq Seq) (x *record.De
 }
 
 // discardDeadLetter deletes a dead letter, and unblocks the lane if this dead letter blocks it.
-func (m *Machine) discardDeadLetter(g *group, repo string, seq Seq) (done bool, err error) {
+func (m *Machine) discardDeadLetter(g *state.Group, repo string, seq Seq) (done bool, err error) {
 	x, r, l, err := m.loadDeadWithLane(g, repo, seq)
 	if err != nil || x == nil {
 		return false, err
@@ -124,7 +125,7 @@ func (m *Machine) discardDeadLetter(g *group, repo string, seq Seq) (done bool, 
 		l.BlockedSeq = 0
 		err = m.advanceCursor(g, r, l, l.BlockedPriority, seq)
 	}
-	if err != nil || !m.levelInstantMarks() {
+	if err != nil || !m.state.LevelInstantMarks() {
 		return true, err
 	}
 	return true, m.storeDiscarded(g, r, l, x.Packet(seq))
@@ -132,19 +133,19 @@ func (m *Machine) discardDeadLetter(g *group, repo string, seq Seq) (done bool, 
 
 // storeDiscarded writes a skip record for a packet whose dead letter was discarded, unless the packet has a result or
 // waits again after a seek. If a seek or purge has also skipped the packet, the record keeps that cause.
-func (m *Machine) storeDiscarded(g *group, r *repo, l *lane, p *record.Packet) error {
+func (m *Machine) storeDiscarded(g *state.Group, r *state.Repo, l *state.Lane, p *record.Packet) error {
 	x := PacketStatus{State: StateDone, Seq: publishedSeqOf(p)}
-	if g.isWalking() || m.WasSought(g.Cfg.ID) {
-		if err := m.waitingStatus(g, r, l, &x); err != nil || x.State == StateWaiting {
+	if g.IsWalking() || m.WasSought(g.Cfg.ID) {
+		if err := m.state.WaitingStatus(g, r, l, &x); err != nil || x.State == StateWaiting {
 			return err
 		}
 	}
 	if g.Walk != nil && x.Skipped == 0 {
-		switch outcome, found, err := m.readOutcome(g.Cfg.ID, []byte(r.id), x.Seq, m.logTimeMs); {
-		case err != nil || found && (outcome.skipped == 0 || outcome.skipped == skippedBySuccessor):
+		switch outcome, found, err := m.state.ReadOutcome(g.Cfg.ID, []byte(r.ID), x.Seq, m.state.LogTimeMs); {
+		case err != nil || found && (outcome.Skipped == 0 || outcome.Skipped == state.SkippedBySuccessor):
 			return err
 		case found:
-			x.Skipped = outcome.skipped
+			x.Skipped = outcome.Skipped
 		}
 	}
 	m.storeSkipped(g, r, p, cmp.Or(x.Skipped, SkippedByDiscard))
@@ -153,18 +154,18 @@ func (m *Machine) storeDiscarded(g *group, r *repo, l *lane, p *record.Packet) e
 
 // redriveDeadLetter queues a dead letter again. If it blocks its lane, it keeps its place and its
 // sequence. Otherwise it goes to the end of the lane under a new sequence.
-func (m *Machine) redriveDeadLetter(g *group, repo string, seq Seq) (done bool, err error) {
+func (m *Machine) redriveDeadLetter(g *state.Group, repo string, seq Seq) (done bool, err error) {
 	x, r, l, err := m.loadDeadWithLane(g, repo, seq)
 	if err != nil || x == nil {
 		return false, err
 	}
 	if l.BlockedSeq == seq {
-		if m.levelCorrected() {
+		if m.state.LevelCorrected() {
 			if err := m.redriveInPlace(g, r, l, x, seq); err != nil {
 				return false, err
 			}
 		}
-		l.BlockedSeq, l.Heads[l.BlockedPriority], l.dirty = 0, record.HeadAttempts{}, true
+		l.BlockedSeq, l.Heads[l.BlockedPriority], l.Dirty = 0, record.HeadAttempts{}, true
 		m.touchLane(g, r, l)
 	} else {
 		m.redriveToTail(g, r, l, x, seq)
@@ -181,21 +182,21 @@ func (m *Machine) redriveDeadLetter(g *group, repo string, seq Seq) (done bool, 
 func (m *Machine) addPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
 	m.countDeadBytes(repo, int64(ref.Size()))
 	m.vbuf = record.AppendU32(m.vbuf[:0], ref.Length)
-	m.eff.set(m.keys.Payload(ref, owner, g, repo, seq), m.vbuf)
+	m.eff.set(m.state.Keys.Payload(ref, owner, g, repo, seq), m.vbuf)
 }
 
 // dropPayloadRef deletes a reference, and the spilled payload if it was the last one.
 func (m *Machine) dropPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
 	m.countDeadBytes(repo, -int64(ref.Size()))
-	m.eff.delete(m.keys.Payload(ref, owner, g, repo, seq))
-	if ref.Index <= m.spilled && !m.hasPayloadRef(ref) {
-		m.eff.delete(m.keys.Spill(ref.Index, ref.Offset, record.SpillSingle))
+	m.eff.delete(m.state.Keys.Payload(ref, owner, g, repo, seq))
+	if ref.Index <= m.state.Spilled && !m.hasPayloadRef(ref) {
+		m.eff.delete(m.state.Keys.Spill(ref.Index, ref.Offset, record.SpillSingle))
 	}
 }
 
 // hasPayloadRef reports whether a reference to the payload remains. After a read error it returns
 // true, so that the payload is kept.
 func (m *Machine) hasPayloadRef(ref *Ref) bool {
-	found, err := m.hasPrefix(m.keys.PayloadPrefix(ref))
+	found, err := m.state.HasPrefix(m.state.Keys.PayloadPrefix(ref))
 	return found || err != nil
 }

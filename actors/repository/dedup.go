@@ -2,15 +2,10 @@ package repository
 
 import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
-
-// dedupBucket is a record.Bucket with a Bloom filter of its packet ids.
-type dedupBucket struct {
-	record.Bucket
-	keyFilter
-}
 
 // maxBuckets allows six buckets to cover the dedup window, and one that is being filled.
 const maxBuckets = 7
@@ -19,32 +14,32 @@ const maxBuckets = 7
 // lengthened, the old short buckets live longer and may use up maxBuckets. The newest bucket is
 // then extended, so that no id is dropped early.
 func (m *Machine) rollBuckets() {
-	n := len(m.buckets)
-	if n > 0 && m.logTimeMs < m.buckets[n-1].EndMs {
+	n := len(m.state.Buckets)
+	if n > 0 && m.state.LogTimeMs < m.state.Buckets[n-1].EndMs {
 		return
 	}
-	if !m.levelManaged() { // from then on, housekeeping must first move the ids of waiting packets
+	if !m.state.LevelManaged() { // from then on, housekeeping must first move the ids of waiting packets
 		m.dropBuckets()
 	}
 	m.statsDirty = true
-	end := m.logTimeMs + (m.bucketLifetimeMs()+maxBuckets-2)/(maxBuckets-1)
-	if n = len(m.buckets); m.bucketsFull() {
-		m.buckets[n-1].EndMs = end
+	end := m.state.LogTimeMs + (m.bucketLifetimeMs()+maxBuckets-2)/(maxBuckets-1)
+	if n = len(m.state.Buckets); m.bucketsFull() {
+		m.state.Buckets[n-1].EndMs = end
 		return
 	}
 	expected := 0
-	if n > 0 && m.buckets[n-1].bloom != nil {
-		expected = m.buckets[n-1].bloom.keys
+	if n > 0 && m.state.Buckets[n-1].Bloom != nil {
+		expected = m.state.Buckets[n-1].Bloom.Keys
 	}
-	m.buckets = append(m.buckets, dedupBucket{record.Bucket{ID: m.stats.NextBucket, StartMs: m.logTimeMs, EndMs: end}, keyFilter{newBloom(expected), true}})
-	m.stats.NextBucket++
+	m.state.Buckets = append(m.state.Buckets, state.DedupBucket{Bucket: record.Bucket{ID: m.state.Stats.NextBucket, StartMs: m.state.LogTimeMs, EndMs: end}, KeyFilter: state.KeyFilter{Bloom: state.NewBloom(expected), Complete: true}})
+	m.state.Stats.NextBucket++
 }
 
 // bucketLifetimeMs estimates how long a bucket is kept after its end. Its contents decide the
-// actual time: see bucketExpired.
+// actual time: see BucketExpired.
 func (m *Machine) bucketLifetimeMs() int64 {
-	kept := max(m.defaultNamespace.limits.DedupWindowMs, m.cfg.ResultTTLMs)
-	for _, g := range m.defaultNamespace.groups {
+	kept := max(m.state.DefaultNamespace.Limits.DedupWindowMs, m.state.Cfg.ResultTTLMs)
+	for _, g := range m.state.DefaultNamespace.Groups {
 		kept = max(kept, g.Cfg.LongestTTL())
 	}
 	return int64(kept)
@@ -52,22 +47,22 @@ func (m *Machine) bucketLifetimeMs() int64 {
 
 // dropBuckets deletes the default namespace's expired buckets.
 func (m *Machine) dropBuckets() {
-	for len(m.buckets) > 0 && m.bucketExpired(&m.buckets[0], m.logTimeMs) {
-		m.deleteBucket(m.buckets[0].ID)
-		m.buckets = append(m.buckets[:0], m.buckets[1:]...)
+	for len(m.state.Buckets) > 0 && m.state.BucketExpired(&m.state.Buckets[0], m.state.LogTimeMs) {
+		m.deleteBucket(m.state.Buckets[0].ID)
+		m.state.Buckets = append(m.state.Buckets[:0], m.state.Buckets[1:]...)
 		m.statsDirty = true
 	}
 }
 
 // deleteBucket deletes a bucket's ids and results with range deletes.
 func (m *Machine) deleteBucket(id uint32) {
-	m.eff.deleteRange(cloneKey(m.keys.IDBucket(id)), cloneKey(m.keys.IDBucket(id+1)))
-	m.eff.deleteRange(cloneKey(m.keys.ResultBucket(id)), cloneKey(m.keys.ResultBucket(id+1)))
+	m.eff.deleteRange(state.CloneKey(m.state.Keys.IDBucket(id)), state.CloneKey(m.state.Keys.IDBucket(id+1)))
+	m.eff.deleteRange(state.CloneKey(m.state.Keys.ResultBucket(id)), state.CloneKey(m.state.Keys.ResultBucket(id+1)))
 }
 
 func (m *Machine) currentBucket() uint32 {
 	m.rollBuckets()
-	return m.buckets[len(m.buckets)-1].ID
+	return m.state.Buckets[len(m.state.Buckets)-1].ID
 }
 
 // rememberID records an id in the same batch as its packet.
@@ -83,16 +78,16 @@ func (m *Machine) rememberID(repo string, id []byte, x record.ID) {
 // oldMs, because a lookup uses the record with the latest start.
 func (m *Machine) replaceID(repo string, id []byte, x record.ID, oldMs int64) {
 	x.AtMs = max(x.AtMs, oldMs+1)
-	m.keepBucketUntil(m.writeID(repo, id, x), x.AtMs+m.dedupWindowMs(repo))
+	m.keepBucketUntil(m.writeID(repo, id, x), x.AtMs+m.state.DedupWindowMs(repo))
 }
 
 // writeID stores an id, and returns its bucket.
-func (m *Machine) writeID(repo string, id []byte, x record.ID) *dedupBucket {
-	b := m.bucketForID(m.findNamespace(namespace.Of(repo)), x.AtMs)
-	key := m.keys.ID(b.ID, repo, id)
+func (m *Machine) writeID(repo string, id []byte, x record.ID) *state.DedupBucket {
+	b := m.bucketForID(m.state.FindNamespace(namespace.Of(repo)), x.AtMs)
+	key := m.state.Keys.ID(b.ID, repo, id)
 	m.eff.set(key, m.encodeIDRecord(x))
-	if b.bloom != nil && b.bloom.add(hashKeySuffix(key[record.IDHashOffset:])) {
-		m.limitFilterMemory()
+	if b.Bloom != nil && b.Bloom.Add(state.HashKeySuffix(key[record.IDHashOffset:])) {
+		m.state.LimitFilterMemory()
 	}
 	return b
 }

@@ -29,23 +29,23 @@ func (m *Machine) ImportIDs(
 	fromMs, toMs int64, ids func(fromMs, toMs int64) iter.Seq[ImportedID],
 	write func(key, value []byte) error, eff *Effects,
 ) (imported bool, err error) {
-	if len(m.buckets) > 0 {
+	if len(m.state.Buckets) > 0 {
 		return false, nil
 	}
 	m.writeTo(eff)
 	defer m.writeTo(nil)
-	finalMs := max(m.logTimeMs, toMs)
-	for m.logTimeMs = fromMs; m.logTimeMs < toMs; {
+	finalMs := max(m.state.LogTimeMs, toMs)
+	for m.state.LogTimeMs = fromMs; m.state.LogTimeMs < toMs; {
 		bucket := m.currentBucket()
-		endMs := min(m.buckets[len(m.buckets)-1].EndMs, toMs)
-		for x := range ids(m.logTimeMs, endMs) {
-			if err := write(m.keys.ID(bucket, x.Repo, x.ID), m.encodeIDRecord(record.ID{Seq: x.Seq, AtMs: x.AtMs, CRC: x.ContentCRC})); err != nil {
+		endMs := min(m.state.Buckets[len(m.state.Buckets)-1].EndMs, toMs)
+		for x := range ids(m.state.LogTimeMs, endMs) {
+			if err := write(m.state.Keys.ID(bucket, x.Repo, x.ID), m.encodeIDRecord(record.ID{Seq: x.Seq, AtMs: x.AtMs, CRC: x.ContentCRC})); err != nil {
 				return false, err
 			}
 		}
-		m.logTimeMs = endMs
+		m.state.LogTimeMs = endMs
 	}
-	m.logTimeMs, m.statsDirty = finalMs, true
+	m.state.LogTimeMs, m.statsDirty = finalMs, true
 	m.storeGroupsAndStats()
 	return true, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -38,8 +39,8 @@ func roundedClass(lifetimeMs int64) int64 {
 func (m *Machine) classOfWindow(windowMs int64) int64 {
 	var known [maxExactClasses]int64
 	exact := known[:0]
-	for i := len(m.sharedBuckets) - 1; i >= 0; i-- {
-		classMs := m.sharedBuckets[i].ClassMs
+	for i := len(m.state.SharedBuckets) - 1; i >= 0; i-- {
+		classMs := m.state.SharedBuckets[i].ClassMs
 		if classMs == windowMs {
 			return windowMs
 		}
@@ -55,13 +56,13 @@ func (m *Machine) classOfWindow(windowMs int64) int64 {
 
 // openBucket returns the bucket that takes a class's records now, and adds it to the namespace's list.
 // The pointer is valid until the next call.
-func (m *Machine) openBucket(ns *namespaceState, classMs int64) *dedupBucket {
+func (m *Machine) openBucket(ns *state.Namespace, classMs int64) *state.DedupBucket {
 	b := m.newestBucket(classMs)
-	if b == nil || b.EndMs <= m.logTimeMs {
+	if b == nil || b.EndMs <= m.state.LogTimeMs {
 		b = m.rollClass(classMs)
 	}
 	if !slices.Contains(ns.Buckets, b.ID) {
-		ns.Buckets = slices.DeleteFunc(ns.Buckets, func(id uint32) bool { return m.sharedBucket(id) == nil })
+		ns.Buckets = slices.DeleteFunc(ns.Buckets, func(id uint32) bool { return m.state.SharedBucket(id) == nil })
 		at, _ := slices.BinarySearch(ns.Buckets, b.ID)
 		ns.Buckets = slices.Insert(ns.Buckets, at, b.ID)
 		m.touchNamespace(ns)
@@ -69,9 +70,9 @@ func (m *Machine) openBucket(ns *namespaceState, classMs int64) *dedupBucket {
 	return b
 }
 
-func (m *Machine) newestBucket(classMs int64) *dedupBucket {
-	for i := len(m.sharedBuckets) - 1; i >= 0; i-- {
-		if b := &m.sharedBuckets[i]; b.ClassMs == classMs {
+func (m *Machine) newestBucket(classMs int64) *state.DedupBucket {
+	for i := len(m.state.SharedBuckets) - 1; i >= 0; i-- {
+		if b := &m.state.SharedBuckets[i]; b.ClassMs == classMs {
 			return b
 		}
 	}
@@ -79,30 +80,30 @@ func (m *Machine) newestBucket(classMs int64) *dedupBucket {
 }
 
 // rollClass opens a class's next bucket. If the class has too many, it extends the newest instead.
-func (m *Machine) rollClass(classMs int64) *dedupBucket {
+func (m *Machine) rollClass(classMs int64) *state.DedupBucket {
 	count, expected := 0, 0
-	for i := range m.sharedBuckets {
-		if b := &m.sharedBuckets[i]; b.ClassMs == classMs {
-			if count++; b.bloom != nil {
-				expected = b.bloom.keys
+	for i := range m.state.SharedBuckets {
+		if b := &m.state.SharedBuckets[i]; b.ClassMs == classMs {
+			if count++; b.Bloom != nil {
+				expected = b.Bloom.Keys
 			}
 		}
 	}
 	if count < maxClassBuckets {
-		m.sharedBuckets = append(m.sharedBuckets, dedupBucket{
-			record.Bucket{ID: m.stats.NextBucket, ClassMs: classMs, StartMs: m.logTimeMs}, keyFilter{newBloom(expected), true},
+		m.state.SharedBuckets = append(m.state.SharedBuckets, state.DedupBucket{
+			Bucket: record.Bucket{ID: m.state.Stats.NextBucket, ClassMs: classMs, StartMs: m.state.LogTimeMs}, KeyFilter: state.KeyFilter{Bloom: state.NewBloom(expected), Complete: true},
 		})
-		m.stats.NextBucket, m.statsDirty = m.stats.NextBucket+1, true
+		m.state.Stats.NextBucket, m.statsDirty = m.state.Stats.NextBucket+1, true
 	}
 	b := m.newestBucket(classMs)
-	b.EndMs = m.logTimeMs + (classMs+maxBuckets-2)/(maxBuckets-1)
+	b.EndMs = m.state.LogTimeMs + (classMs+maxBuckets-2)/(maxBuckets-1)
 	b.UntilMs = max(b.UntilMs, b.EndMs)
 	m.storeSharedBucket(b)
 	return b
 }
 
 // keepBucketUntil makes a bucket last at least until a log time.
-func (m *Machine) keepBucketUntil(b *dedupBucket, untilMs int64) {
+func (m *Machine) keepBucketUntil(b *state.DedupBucket, untilMs int64) {
 	if untilMs <= b.UntilMs {
 		return
 	}
@@ -115,9 +116,9 @@ func (m *Machine) keepBucketUntil(b *dedupBucket, untilMs int64) {
 
 // bucketForID returns the bucket for an id whose dedup window starts at the log time at. In the
 // default namespace the caller must keep the bucket if that time is in the future.
-func (m *Machine) bucketForID(ns *namespaceState, at int64) *dedupBucket {
-	windowMs := int64(ns.limits.DedupWindowMs)
-	if ns.Cfg.ID == namespace.Default || at > m.logTimeMs { // a result has extended the id
+func (m *Machine) bucketForID(ns *state.Namespace, at int64) *state.DedupBucket {
+	windowMs := int64(ns.Limits.DedupWindowMs)
+	if ns.Cfg.ID == namespace.Default || at > m.state.LogTimeMs { // a result has extended the id
 		return m.bucketForResult(ns, at+windowMs)
 	}
 	b := m.openBucket(ns, m.classOfWindow(windowMs))
@@ -127,38 +128,38 @@ func (m *Machine) bucketForID(ns *namespaceState, at int64) *dedupBucket {
 
 // bucketForResult returns the bucket for a record that expires at a log time. In the default
 // namespace the caller must keep the bucket until then.
-func (m *Machine) bucketForResult(ns *namespaceState, untilMs int64) *dedupBucket {
+func (m *Machine) bucketForResult(ns *state.Namespace, untilMs int64) *state.DedupBucket {
 	if ns.Cfg.ID == namespace.Default {
 		m.rollBuckets()
-		return &m.buckets[len(m.buckets)-1]
+		return &m.state.Buckets[len(m.state.Buckets)-1]
 	}
-	b := m.openBucket(ns, roundedClass(untilMs-m.logTimeMs))
-	m.keepBucketUntil(b, b.EndMs+untilMs-m.logTimeMs) // as for a write at the bucket's end: one update serves all
+	b := m.openBucket(ns, roundedClass(untilMs-m.state.LogTimeMs))
+	m.keepBucketUntil(b, b.EndMs+untilMs-m.state.LogTimeMs) // as for a write at the bucket's end: one update serves all
 	return b
 }
 
 // holdBuckets keeps a namespace's ids for its dedup window, which has just become longer.
-func (m *Machine) holdBuckets(ns *namespaceState) {
+func (m *Machine) holdBuckets(ns *state.Namespace) {
 	for _, id := range ns.Buckets {
-		if b := m.sharedBucket(id); b != nil && !m.bucketExpired(b, m.logTimeMs) {
-			m.keepBucketUntil(b, b.EndMs+int64(ns.limits.DedupWindowMs))
+		if b := m.state.SharedBucket(id); b != nil && !m.state.BucketExpired(b, m.state.LogTimeMs) {
+			m.keepBucketUntil(b, b.EndMs+int64(ns.Limits.DedupWindowMs))
 		}
 	}
 }
 
-func (m *Machine) storeSharedBucket(b *dedupBucket) {
+func (m *Machine) storeSharedBucket(b *state.DedupBucket) {
 	m.vbuf = b.AppendShared(m.vbuf[:0])
-	m.eff.set(m.keys.SharedBucket(b.ID), m.vbuf)
+	m.eff.set(m.state.Keys.SharedBucket(b.ID), m.vbuf)
 }
 
 func (m *Machine) loadSharedBuckets() error {
-	return m.scanTable(record.TableSharedBucket, func(k, v []byte) error {
-		b := dedupBucket{keyFilter: keyFilter{bloom: newBloom(0)}}
+	return m.state.ScanTable(record.TableSharedBucket, func(k, v []byte) error {
+		b := state.DedupBucket{KeyFilter: state.KeyFilter{Bloom: state.NewBloom(0)}}
 		if len(k) != 3+4 || !b.DecodeShared(v) {
-			return corrupt(k, "shared bucket")
+			return state.Corrupt(k, "shared bucket")
 		}
 		b.ID = binary.BigEndian.Uint32(k[3:])
-		m.sharedBuckets = append(m.sharedBuckets, b)
+		m.state.SharedBuckets = append(m.state.SharedBuckets, b)
 		return nil
 	})
 }

@@ -62,7 +62,7 @@ func TestManyWindowsShareFewBuckets(t *testing.T) {
 	for i := range windows {
 		c.publishSettled(namespace.ID(i+1), "x")
 	}
-	testkit.Equal(t, "buckets", len(c.first().sharedBuckets), maxExactClasses+1)
+	testkit.Equal(t, "buckets", len(c.first().state.SharedBuckets), maxExactClasses+1)
 	c.now += int64(windows[99]) - 1
 	c.sweepWhileDue(999)
 	testkit.Equal(t, "the last two", []Code{c.publishSettled(99, "x"), c.publishSettled(100, "x")}, []Code{OK, Duplicate})

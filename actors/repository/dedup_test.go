@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -63,7 +64,7 @@ func TestIDWindow(t *testing.T) {
 		if round%50 == 0 {
 			c.replicas[round/50%2].restart()
 		}
-		if n := len(c.first().buckets); n > 7 {
+		if n := len(c.first().state.Buckets); n > 7 {
 			t.Fatalf("round %d: %d buckets", round, n)
 		}
 	}
@@ -174,7 +175,7 @@ func TestProducersMoveOut(t *testing.T) {
 	}
 	c.do(publishOf("a", items...))
 	for position := range uint64(2) {
-		for i := range maxProducersCached + 2 {
+		for i := range state.MaxProducersCached + 2 {
 			if res := c.publishOne("a", positioned(fmt.Sprint("p", i), 1, position+1)); res.Code != OK {
 				t.Fatalf("producer %d, position %d: %+v", i, position+1, res)
 			}
@@ -273,7 +274,7 @@ func TestNewestBucketIsExtendedWhenAllAreInUse(t *testing.T) {
 	}
 	c.now += 20 * minute
 	c.do(together(settings(func(c *Config) { c.Version, c.DedupWindowMs = 2, day }), publishOf("a", withID("late"))))
-	testkit.Equal(t, "buckets", len(c.first().buckets), maxBuckets)
+	testkit.Equal(t, "buckets", len(c.first().state.Buckets), maxBuckets)
 	c.now += day - 1
 	c.do(housekeepOf(9))
 	testkit.Equal(t, "at the end of its window", c.publishOne("a", withID("late")).Code, Duplicate)

@@ -10,12 +10,12 @@
 // from the lease token) and no flags (settings arrive as commands). Given the same log, every
 // replica writes the same bytes.
 //
-// # Three layers
+// # Four layers
 //
 //   - Package internal/record has the keys and the records' encodings.
-//   - A [View] reads. It has the caches, the queries (query*.go), and the reads that they share with
-//     Apply (view*.go). It has no Effects, so a write from a query does not compile.
-//   - A [Machine] embeds its View, and applies commands (the other files). Besides Apply, only
+//   - Package internal/state has the caches, and the reads that Apply and the queries share.
+//   - Package internal/view has the queries of a [View]. It has no Effects, so a write from a query does not compile.
+//   - This package has the [Machine], which embeds its View and applies commands. Besides Apply, only
 //     [Machine.Spill] writes, and [Machine.ImportIDs] for load tests.
 //
 // # What the caller must do
@@ -67,29 +67,29 @@
 //
 // # Where each decision is made
 //
-//	decision                            file             function
-//	duplicate by packet id              view_ids.go      findID
-//	an id beyond the dedup window       view_ids.go      findWaitingID
-//	a known id that is no resend        id_reuse.go      findDuplicate
-//	duplicate, gap or fence by position view_repos.go    checkPosition
-//	sequence, full backlog              publish.go       applyPacket
-//	packets of a lease                  grant.go         selectForGrant
-//	stale or repeated settlement        settle.go        checkRepeat
-//	back-off or dead letter             settle.go        failCharged
-//	skip, block or park                 order_policy.go  applyOrderPolicy
-//	expiry by a group's time to live    expire.go        expireHeadByGroupTTL
-//	when a lane is ready                view_lanes.go    readyTimes
-//	when a settled packet is deleted    retained.go      advanceCursor
-//	the same with kinds, keep or a seek unclaimed.go     releasePassed
-//	which groups take a packet          audience.go      audienceOf, offerToFiltered
-//	eviction from a full backlog        unclaimed.go     makeRoom
-//	a lane that a walk has not reached  pending_marks.go freeLane; afterMarks in view_marks.go
-//	a packet that was not processed     skipped.go       storeSkipped
-//	which packet is superseded          supersede.go     compareArrivals, supersedeOutdated
-//	how long a packet is debounced      debounce.go      debouncedUntil
-//	a packet that leaves one lane       gap.go           takeFromLane
-//	a grant within the group's limits   limits.go        chargeLease; allowance in view_limits.go
-//	when an unordered repository ends   unordered.go     expireUnordered
+//	decision                            file                function
+//	duplicate by packet id              state/ids.go        FindID
+//	an id beyond the dedup window       state/ids.go        findWaitingID
+//	a known id that is no resend        id_reuse.go         findDuplicate
+//	duplicate, gap or fence by position state/repo_reads.go CheckPosition
+//	sequence, full backlog              publish.go          applyPacket
+//	packets of a lease                  grant.go            selectForGrant
+//	stale or repeated settlement        settle.go           checkRepeat
+//	back-off or dead letter             settle.go           failCharged
+//	skip, block or park                 order_policy.go     applyOrderPolicy
+//	expiry by a group's time to live    expire.go           expireHeadByGroupTTL
+//	when a lane is ready                state/lane_reads.go ReadyTimes
+//	when a settled packet is deleted    retained.go         advanceCursor
+//	the same with kinds, keep or a seek unclaimed.go        releasePassed
+//	which groups take a packet          audience.go         offerToFiltered; AudienceOf in state/audience.go
+//	eviction from a full backlog        unclaimed.go        makeRoom
+//	a lane that a walk has not reached  pending_marks.go    freeLane; AfterMarks in state/marks.go
+//	a packet that was not processed     skipped.go          storeSkipped
+//	which packet is superseded          supersede.go        compareArrivals, supersedeOutdated
+//	how long a packet is debounced      state/newest.go     DebouncedUntil
+//	a packet that leaves one lane       gap.go              takeFromLane
+//	a grant within the group's limits   limits.go           chargeLease; Allowance in state/limits.go
+//	when an unordered repository ends   unordered.go        expireUnordered
 //
 // # State
 //

@@ -4,24 +4,25 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // dropBatch collects packets of one repository and priority that a command removes from the middle
 // of runs. A run may have thousands of packets and is rewritten as a whole, so they are removed
 // together.
 type dropBatch struct {
-	r        *repo
+	r        *state.Repo
 	priority Priority
 	seqs     []Seq
 }
 
-func (d *dropBatch) add(r *repo, priority Priority, seq Seq) {
+func (d *dropBatch) add(r *state.Repo, priority Priority, seq Seq) {
 	d.r, d.priority = r, priority
 	d.seqs = append(d.seqs, seq)
 }
 
 // flushDropsUnless flushes the batch unless it is for this repository and priority.
-func (m *Machine) flushDropsUnless(d *dropBatch, r *repo, priority Priority) error {
+func (m *Machine) flushDropsUnless(d *dropBatch, r *state.Repo, priority Priority) error {
 	if d.r == r && d.priority == priority {
 		return nil
 	}
@@ -45,16 +46,16 @@ func (m *Machine) flushDrops(d *dropBatch) error {
 
 // dropFromRun removes packets from the run that holds seqs[0], and returns how many of seqs it
 // consumed.
-func (m *Machine) dropFromRun(r *repo, priority Priority, seqs []Seq) (n int, err error) {
-	w := m.iterateRuns(r, nil, priority, seqs[0])
-	x, err := w.next()
+func (m *Machine) dropFromRun(r *state.Repo, priority Priority, seqs []Seq) (n int, err error) {
+	w := m.state.IterateRuns(r, nil, priority, seqs[0])
+	x, err := w.Next()
 	if err != nil || x == nil {
 		return len(seqs), err
 	}
 	first := r.Priorities[priority].First
 	rest := *x
 	rest.Packets = make([]record.RunPacket, 0, len(x.Packets))
-	var dropped packetTotals
+	var dropped state.PacketTotals
 	wasFirst := false
 	for _, it := range x.Packets[x.IndexAbove(first-1):] {
 		for n < len(seqs) && seqs[n] < it.Seq {
@@ -66,10 +67,10 @@ func (m *Machine) dropFromRun(r *repo, priority Priority, seqs []Seq) (n int, er
 		}
 		n++
 		m.dropDeadline(r, priority, &it)
-		dropped.add(&it)
+		dropped.Add(&it)
 		wasFirst = wasFirst || it.Seq == first
 	}
-	if dropped.packets == 0 {
+	if dropped.Packets == 0 {
 		return max(n, 1), nil
 	}
 	m.dropRunCaches(r, priority)

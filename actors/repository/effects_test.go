@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -29,19 +30,19 @@ func TestReadsOverOwnWritesAgreeWithTheWrittenState(t *testing.T) {
 		}
 		table := rng.IntN(3)
 		if lower, upper := key(table), key(table); i%30 > 9 && bytes.Compare(lower, upper) < 0 {
-			testkit.Equal(t, "scan", list(m.scan, lower, upper), list(want.Scan, lower, upper))
-			testkit.Equal(t, "get", fmt.Sprint(m.get(lower)), fmt.Sprint(want.Get(lower)))
+			testkit.Equal(t, "scan", list(m.state.Scan, lower, upper), list(want.Scan, lower, upper))
+			testkit.Equal(t, "get", fmt.Sprint(m.state.Get(lower)), fmt.Sprint(want.Get(lower)))
 		}
 		if i%30 == 29 {
-			m.state.(*memState).write(m.eff)
+			m.state.Reader.(*memState).write(m.eff)
 			m.eff.Reset()
 		}
 	}
 }
 
 // writingTo returns a Machine that accepts writes, as if it were applying an entry.
-func writingTo(state Reader) *Machine {
-	m := &Machine{View: View{state: state}}
+func writingTo(r Reader) *Machine {
+	m := &Machine{state: state.Partition{Reader: r}}
 	m.writeTo(&Effects{})
 	return m
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // eraseTraces removes what remains of a packet after it has left all lanes: its results, the
@@ -38,18 +39,18 @@ func (x *withdrawal) eraseTraces() error {
 
 // requestScrub makes each replica rewrite its files, and truncate its log through this entry.
 func (m *Machine) requestScrub() {
-	m.lastErase, m.eff.Results.Erased = m.index, true
-	m.eff.set(m.keys.Meta(record.MetaLastErase), binary.BigEndian.AppendUint64(m.vbuf[:0], m.index))
+	m.state.LastErase, m.eff.Results.Erased = m.index, true
+	m.eff.set(m.state.Keys.Meta(record.MetaLastErase), binary.BigEndian.AppendUint64(m.vbuf[:0], m.index))
 }
 
 // eraseResults deletes a group's results of the packet. A result under an earlier sequence redirects
 // to a sequence that no other record may know any more.
-func (x *withdrawal) eraseResults(g *group) error {
+func (x *withdrawal) eraseResults(g *state.Group) error {
 	m := x.m
 	for seqs := slices.Clone(x.seqs); len(seqs) > 0; seqs = seqs[1:] {
-		for b := range m.bucketsOf(m.namespaceOf(x.r)) {
-			key := m.keys.Result(b.ID, g.Cfg.ID, x.r.id, seqs[0])
-			v, ok, err := m.get(key)
+		for b := range m.state.BucketsOf(m.state.NamespaceOf(x.r)) {
+			key := m.state.Keys.Result(b.ID, g.Cfg.ID, x.r.ID, seqs[0])
+			v, ok, err := m.state.Get(key)
 			if err != nil {
 				return err
 			}
@@ -69,16 +70,16 @@ func (x *withdrawal) eraseResults(g *group) error {
 }
 
 // eraseOutputAndMetadata deletes a group's output of the packet, and the copy of the packet's metadata that is kept for its successor.
-func (x *withdrawal) eraseOutputAndMetadata(g *group) error {
+func (x *withdrawal) eraseOutputAndMetadata(g *state.Group) error {
 	m := x.m
-	o := packetOutput{m: m, g: g.Cfg.ID, repo: x.r.id, seq: x.seq}
+	o := packetOutput{m: m, g: g.Cfg.ID, repo: x.r.ID, seq: x.seq}
 	if found, err := o.load(); err != nil {
 		return err
 	} else if found {
 		o.delete()
 	}
-	key := m.keys.OldestMetadata(g.Cfg.ID, x.r.id, x.seq)
-	_, found, err := m.get(key)
+	key := m.state.Keys.OldestMetadata(g.Cfg.ID, x.r.ID, x.seq)
+	_, found, err := m.state.Get(key)
 	if found {
 		m.eff.delete(key)
 	}
@@ -92,8 +93,8 @@ func (x *withdrawal) eraseChecksum() error {
 	if len(x.cmd.ID) == 0 {
 		return nil
 	}
-	for _, key := range m.keysOfID(x.r.id, x.cmd.ID) {
-		v, ok, err := m.get(key)
+	for _, key := range m.state.KeysOfID(x.r.ID, x.cmd.ID) {
+		v, ok, err := m.state.Get(key)
 		if err != nil {
 			return err
 		}
@@ -111,35 +112,35 @@ func (x *withdrawal) eraseChecksum() error {
 // group's removal.
 func (x *withdrawal) removeCopyOfDeleted(c *packetCopy) error {
 	m, r := x.m, x.r
-	switch g := m.deletedGroup(c.group); {
+	switch g := m.state.DeletedGroup(c.group); {
 	case !x.erase || g == nil:
 	case c.dead != nil:
-		m.deleteDeadLetter(g, r.id, c.seq, c.dead)
+		m.deleteDeadLetter(g, r.ID, c.seq, c.dead)
 	default:
-		m.eff.delete(m.keys.Redriven(c.group, r.id, c.priority, c.seq))
-		m.eff.delete(m.keys.Deadline(c.redriven.DeadlineMs, r.id, c.priority, c.seq))
-		m.dropPayloadRef(&c.redriven.Ref, record.PayloadRedriven, c.group, r.id, c.seq)
+		m.eff.delete(m.state.Keys.Redriven(c.group, r.ID, c.priority, c.seq))
+		m.eff.delete(m.state.Keys.Deadline(c.redriven.DeadlineMs, r.ID, c.priority, c.seq))
+		m.dropPayloadRef(&c.redriven.Ref, record.PayloadRedriven, c.group, r.ID, c.seq)
 	}
 	return nil
 }
 
 // eraseFailuresOfDeleted clears the failure texts in a deleted group's lane. In other groups they
 // went with the packet.
-func (x *withdrawal) eraseFailuresOfDeleted(g *group) error {
+func (x *withdrawal) eraseFailuresOfDeleted(g *state.Group) error {
 	m := x.m
 	if g.Removal.Since == 0 {
 		return nil
 	}
-	key := cloneKey(m.keys.Lane(g.Cfg.ID, x.r.id))
-	v, ok, err := m.get(key)
+	key := state.CloneKey(m.state.Keys.Lane(g.Cfg.ID, x.r.ID))
+	v, ok, err := m.state.Get(key)
 	if err != nil || !ok {
 		return err
 	}
-	l := &lane{}
-	if g.Removal.Step == record.RemoveLanes && bytes.Compare(record.AppendRepo(nil, x.r.id), g.Removal.After) > 0 {
-		l, err = m.cachedLane(g, x.r) // the removal will store it, and then drop it from the cache
+	l := &state.Lane{}
+	if g.Removal.Step == record.RemoveLanes && bytes.Compare(record.AppendRepo(nil, x.r.ID), g.Removal.After) > 0 {
+		l, err = m.state.CachedLane(g, x.r) // the removal will store it, and then drop it from the cache
 	} else if err = l.Decode(v); err != nil {
-		err = corrupt(key, err.Error())
+		err = state.Corrupt(key, err.Error())
 	}
 	if err != nil {
 		return err
@@ -158,7 +159,7 @@ func (x *withdrawal) eraseFailuresOfDeleted(g *group) error {
 // the packet seq. A record spans from a run's first packet to its last, so it can contain packets of
 // other priorities, and packets that were settled long ago. One publish command assigns consecutive
 // sequences, so only the runs of each priority next to seq can have come from the same command.
-func (m *Machine) blankSpillAround(r *repo, seq Seq) error {
+func (m *Machine) blankSpillAround(r *state.Repo, seq Seq) error {
 	for priority := range Priority(Priorities) {
 		if r.Priorities[priority].Count == 0 {
 			continue
@@ -168,7 +169,7 @@ func (m *Machine) blankSpillAround(r *repo, seq Seq) error {
 			return err
 		}
 		for _, at := range []Seq{before, seq} {
-			x, err := m.probeRun(r, priority, max(at, r.Priorities[priority].First))
+			x, err := m.state.ProbeRun(r, priority, max(at, r.Priorities[priority].First))
 			if err == nil && x != nil {
 				err = m.blankSpilledRun(m.trimRun(r, priority, x))
 			}
@@ -182,10 +183,10 @@ func (m *Machine) blankSpillAround(r *repo, seq Seq) error {
 
 // runEndBefore returns the last sequence of the last run that ends below seq, or 0. The state has no
 // backward seek, so it is a binary search.
-func (m *Machine) runEndBefore(r *repo, priority Priority, seq Seq) (end Seq, err error) {
+func (m *Machine) runEndBefore(r *state.Repo, priority Priority, seq Seq) (end Seq, err error) {
 	for low, high := r.Priorities[priority].First, seq; low < high; {
 		at := low + (high-low)/2
-		x, err := m.probeRun(r, priority, at)
+		x, err := m.state.ProbeRun(r, priority, at)
 		switch {
 		case err != nil:
 			return 0, err
@@ -200,7 +201,7 @@ func (m *Machine) runEndBefore(r *repo, priority Priority, seq Seq) (end Seq, er
 
 // trimRun stores and returns a run without the deleted packets at its start, which still have their
 // checksums there.
-func (m *Machine) trimRun(r *repo, priority Priority, x *record.Run) *record.Run {
+func (m *Machine) trimRun(r *state.Repo, priority Priority, x *record.Run) *record.Run {
 	rest := *x
 	if rest.Packets = x.Packets[x.IndexAbove(r.Priorities[priority].First-1):]; len(rest.Packets) < len(x.Packets) {
 		m.storeRun(r, priority, &rest)
@@ -210,17 +211,17 @@ func (m *Machine) trimRun(r *repo, priority Priority, x *record.Run) *record.Run
 
 // blankSpilledRun rewrites a run's spill record, if it has one, with only the run's packets.
 func (m *Machine) blankSpilledRun(x *record.Run) error {
-	if x.Index > m.spilled {
+	if x.Index > m.state.Spilled {
 		return nil
 	}
-	key := m.keys.Spill(x.Index, x.Base, record.SpillRun)
-	v, ok, err := m.get(key)
+	key := m.state.Keys.Spill(x.Index, x.Base, record.SpillRun)
+	v, ok, err := m.state.Get(key)
 	if err != nil || !ok {
 		return err
 	}
 	spilled := bytes.Clone(v)
 	record.BlankGaps(spilled, x.Packets)
 	m.eff.set(key, spilled)
-	m.lastSpilledRun = spilledRun{}
+	m.state.LastSpilledRun = state.SpilledRun{}
 	return nil
 }

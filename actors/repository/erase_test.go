@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/view"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -47,7 +48,7 @@ func TestEraseCachesNoLaneOfADeletedGroup(t *testing.T) {
 	c.publish("a", 2)
 	c.complete(1, "a", 1)
 	c.do(dropOf(1))
-	for c.first().deletedGroup(1).Removal.Step == record.RemoveLanes {
+	for c.first().state.DeletedGroup(1).Removal.Step == record.RemoveLanes {
 		c.do(removeOf(1))
 	}
 	c.publish("a", 1)
@@ -70,7 +71,9 @@ func eraseRecords() []goldenRecord {
 		{"value/oldest-metadata-id", record.AppendMetadata(nil, &p, true)},
 		{"value/output-id", (&record.Output{Run: 500, ID: record.HashID(id)}).Append(nil)},
 		{"value/result-id", (&record.Outcome{Flags: record.ResultHasID, UntilMs: 7, ID: record.HashID(id), Data: []byte("ok")}).Append(nil)},
-		{"entry/erase-id", entry(1, func(e *EntryBuilder) { e.AddEraseID(&EraseID{[]byte("acme/api"), id, []Seq{5, 300}}, 9) })},
+		{"entry/erase-id", entry(1, func(e *EntryBuilder) {
+			e.AddEraseID(&EraseID{Repo: []byte("acme/api"), ID: id, Runs: []Seq{5, 300}}, 9)
+		})},
 	}
 }
 
@@ -104,7 +107,7 @@ func TestRepeatedEraseScrubsAgainOnlyAfterNewBytes(t *testing.T) {
 
 func TestEraseOfAnIDBlanksEveryRunThatLostAPacket(t *testing.T) {
 	c := newEraseCluster(t)
-	const runs = maxBlankedRuns + 4
+	const runs = view.MaxBlankedRuns + 4
 	c.do(func(e *EntryBuilder) {
 		for i := range runs {
 			list := []*PublishPacket{packet("public"), packet("public"), packet("public")}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // timeIndexRecord is one record of an index by time.
@@ -20,7 +21,7 @@ func (m *Machine) listDue(table byte, now int64, limit int) ([]timeIndexRecord, 
 		return nil, nil
 	}
 	var out []timeIndexRecord
-	err := m.scanDue(m.scan, table, now, func(k, v []byte) bool {
+	err := m.state.ScanDue(m.state.Scan, table, now, func(k, v []byte) bool {
 		c := bytes.Clone(k)
 		out = append(out, timeIndexRecord{key: c, suffix: c[11:], value: bytes.Clone(v)})
 		return len(out) < limit
@@ -31,10 +32,10 @@ func (m *Machine) listDue(table byte, now int64, limit int) ([]timeIndexRecord, 
 // applyExpire ends at most limit packets whose own or whose group's time to live has passed.
 func (m *Machine) applyExpire(limit int) error {
 	least := 1 // the least weight of any packet
-	if len(m.namespaces.all) == 0 {
-		least = packetWeight(m.defaultNamespace.unfilteredGroups())
+	if len(m.state.Namespaces.All) == 0 {
+		least = packetWeight(m.state.DefaultNamespace.UnfilteredGroups())
 	}
-	list, err := m.listDue(record.TableDeadline, m.logTimeMs, (limit+least-1)/least)
+	list, err := m.listDue(record.TableDeadline, m.state.LogTimeMs, (limit+least-1)/least)
 	if err != nil {
 		return err
 	}
@@ -42,16 +43,16 @@ func (m *Machine) applyExpire(limit int) error {
 	for i := 0; i < len(list) && limit > 0; i++ {
 		name, priority, seq, ok := record.SplitPrioritySeq(list[i].suffix)
 		if !ok {
-			return corrupt(list[i].key, "deadline index")
+			return state.Corrupt(list[i].key, "deadline index")
 		}
-		r, err := m.loadRepo(name)
+		r, err := m.state.LoadRepo(name)
 		if err != nil {
 			return err
 		}
 		if err := m.flushDropsUnless(&drops, r, priority); err != nil {
 			return err
 		}
-		weight := packetWeight(m.groupsOf(r))
+		weight := packetWeight(m.state.GroupsOf(r))
 		keepMs, err := m.expirePacket(r, priority, seq, &drops)
 		if err != nil {
 			return err
@@ -60,7 +61,7 @@ func (m *Machine) applyExpire(limit int) error {
 		if limit -= weight; keepMs == 0 {
 			m.eff.Results.WorkDone += weight
 		} else { // exempt: check again later
-			m.eff.set(m.keys.Deadline(m.logTimeMs+keepMs, r.id, priority, seq), nil)
+			m.eff.set(m.state.Keys.Deadline(m.state.LogTimeMs+keepMs, r.ID, priority, seq), nil)
 		}
 	}
 	if err := m.flushDrops(&drops); err != nil {
@@ -70,7 +71,7 @@ func (m *Machine) applyExpire(limit int) error {
 }
 
 // expireHead ends a lane's head when a grant finds that its time to live has passed.
-func (m *Machine) expireHead(r *repo, l *lane, priority Priority, seq Seq) error {
+func (m *Machine) expireHead(r *state.Repo, l *state.Lane, priority Priority, seq Seq) error {
 	var drops dropBatch
 	if _, err := m.expirePacket(r, priority, seq, &drops); err != nil {
 		return err
@@ -79,7 +80,7 @@ func (m *Machine) expireHead(r *repo, l *lane, priority Priority, seq Seq) error
 		return err
 	}
 	if l.Cursors[priority] < seq {
-		return fmt.Errorf("expire packet %d of %q: the cursor did not advance past it", seq, r.id)
+		return fmt.Errorf("expire packet %d of %q: the cursor did not advance past it", seq, r.ID)
 	}
 	return nil
 }
@@ -87,10 +88,10 @@ func (m *Machine) expireHead(r *repo, l *lane, priority Priority, seq Seq) error
 // expirePacket turns a packet into a dead letter in every group that has not settled it, and adds
 // it to drops for removal. If a lane exempts the packet, keepMs is the time until the next check,
 // and the packet ends only in those other lanes where it is the head.
-func (m *Machine) expirePacket(r *repo, priority Priority, seq Seq, drops *dropBatch) (keepMs int64, err error) {
+func (m *Machine) expirePacket(r *state.Repo, priority Priority, seq Seq, drops *dropBatch) (keepMs int64, err error) {
 	var h record.Packet
 	if seq >= r.Priorities[priority].First {
-		if h, err = m.packetAfter(r, nil, priority, seq-1); err != nil {
+		if h, err = m.state.PacketAfter(r, nil, priority, seq-1); err != nil {
 			return 0, err
 		}
 	}
@@ -100,21 +101,21 @@ func (m *Machine) expirePacket(r *repo, priority Priority, seq Seq, drops *dropB
 		}
 		return m.expireRedriven(r, priority, seq)
 	}
-	if m.isUnordered(r) && (h.Info.ExpireMs == 0 || h.Info.ExpireMs > m.logTimeMs) {
+	if m.state.IsUnordered(r) && (h.Info.ExpireMs == 0 || h.Info.ExpireMs > m.state.LogTimeMs) {
 		return 0, nil // the check is for an older packet, which had this sequence before the repository was deleted
 	}
-	exempt, err := m.longestExemption(r, priority, seq, (*lane).ttlExemptionMs)
+	exempt, err := m.longestExemption(r, priority, seq, (*state.Lane).TTLExemptionMs)
 	if err != nil {
 		return 0, err
 	}
 	exempt = max(exempt, m.heldExemptionMs(r, &h))
 	deadLetters := 0
-	for _, g := range m.groupsOf(r) {
-		l, waits, err := m.loadLaneAndWaits(g, r, priority, seq)
+	for _, g := range m.state.GroupsOf(r) {
+		l, waits, err := m.state.LoadLaneAndWaits(g, r, priority, seq)
 		if err != nil {
 			return 0, err
 		}
-		if !waits || l.ttlExemptionMs(priority, seq) != 0 {
+		if !waits || l.TTLExemptionMs(priority, seq) != 0 {
 			continue
 		}
 		done, err := m.expireInLane(g, r, l, priority, &h, exempt != 0, drops)
@@ -139,7 +140,7 @@ func (m *Machine) expirePacket(r *repo, priority Priority, seq Seq, drops *dropB
 	if err := m.flushDrops(drops); err != nil {
 		return 0, err
 	}
-	if m.levelCorrected() && deadLetters == 0 {
+	if m.state.LevelCorrected() && deadLetters == 0 {
 		// No group needs the packet. Dropping the oldest packet avoids a rewrite of its run, which
 		// would otherwise happen for each of thousands of packets that expire together.
 		return 0, m.dropOldest(r, priority)
@@ -150,17 +151,17 @@ func (m *Machine) expirePacket(r *repo, priority Priority, seq Seq, drops *dropB
 
 // longestExemption returns the longest time for which any group's lane exempts a packet from
 // ending. exemption computes that time for one lane.
-func (m *Machine) longestExemption(r *repo, priority Priority, seq Seq, exemption func(*lane, Priority, Seq) int64) (forMs int64, err error) {
-	for _, g := range m.groupsOf(r) {
-		l, err := m.loadLane(g, r)
+func (m *Machine) longestExemption(r *state.Repo, priority Priority, seq Seq, exemption func(*state.Lane, Priority, Seq) int64) (forMs int64, err error) {
+	for _, g := range m.state.GroupsOf(r) {
+		l, err := m.state.LoadLane(g, r)
 		if err != nil {
 			return 0, err
 		}
 		if ms := exemption(l, priority, seq); ms > forMs {
-			switch waits, err := m.waitsFor(g, r, l, priority, seq); { // a lease's range may include packets that are not in this lane
+			switch waits, err := m.state.WaitsFor(g, r, l, priority, seq); { // a lease's range may include packets that are not in this lane
 			case err != nil:
 				return 0, err
-			case waits || !l.isSparse(priority):
+			case waits || !l.IsSparse(priority):
 				forMs = ms
 			}
 		}
@@ -172,8 +173,8 @@ func (m *Machine) longestExemption(r *repo, priority Priority, seq Seq, exemptio
 // head, the cursor advances. Otherwise the caller must remove it from the middle of its run. That
 // is not allowed while another lane exempts the packet, so then nothing happens until the next
 // check.
-func (m *Machine) expireInLane(g *group, r *repo, l *lane, priority Priority, h *record.Packet, exempt bool, drops *dropBatch) (done bool, err error) {
-	first, err := m.nextWaiting(g, r, l, priority, l.Cursors[priority])
+func (m *Machine) expireInLane(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, h *record.Packet, exempt bool, drops *dropBatch) (done bool, err error) {
+	first, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])
 	if err != nil {
 		return false, err
 	}
@@ -194,43 +195,22 @@ func (m *Machine) expireInLane(g *group, r *repo, l *lane, priority Priority, h 
 
 // packetWeight is how much one expired or swept packet counts towards a command's limit. It grows
 // with the number of its repository's groups, because the packet ends in each of them.
-func packetWeight(groups []*group) int { return 1 + len(groups)/16 }
+func packetWeight(groups []*state.Group) int { return 1 + len(groups)/16 }
 
 // maxExpiredPerGrant limits how many expired packets of a priority one grant ends, because a lane
 // may have any number of them. Below LevelCorrected the limit applies only to groups with a time to
 // live.
 const maxExpiredPerGrant = 16
 
-// expiryMs returns the log time at which a packet expires in this group, or 0 for never. The
-// packet's own time to live takes precedence.
-func (g *group) expiryMs(acceptedMs int64, it *record.RunPacket, redriven bool) int64 {
-	switch {
-	case redriven: // a redrive cancels the time to live on purpose
-		return 0
-	case it.ExpireMs != 0 || g.Cfg.TimeToLiveMs == 0:
-		return it.ExpireMs
-	}
-	return g.ttlStartMs(acceptedMs, it) + int64(g.Cfg.TimeToLiveMs)
-}
-
-// ttlStartMs returns the time from which the group's time to live counts for a packet: its delivery
-// time, or a later seek.
-func (g *group) ttlStartMs(acceptedMs int64, it *record.RunPacket) int64 {
-	if g.Walk != nil {
-		acceptedMs = max(acceptedMs, g.Walk.SoughtMs)
-	}
-	return max(acceptedMs, it.DeliverAtMs)
-}
-
 // expireHeadByGroupTTL ends a lane's head if the group's time to live has passed for it. Otherwise
 // startMs is the time from which the head's time to live counts.
-func (m *Machine) expireHeadByGroupTTL(g *group, r *repo, l *lane, priority Priority) (done bool, startMs int64, err error) {
-	h, err := m.nextWaiting(g, r, l, priority, l.Cursors[priority])
-	if err != nil || h.Info.Seq == 0 || h.Info.ExpireMs != 0 || h.RedriveOf != 0 || l.isRedrivenInPlace(priority, h.Info.Seq) {
-		return false, m.logTimeMs, err
+func (m *Machine) expireHeadByGroupTTL(g *state.Group, r *state.Repo, l *state.Lane, priority Priority) (done bool, startMs int64, err error) {
+	h, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])
+	if err != nil || h.Info.Seq == 0 || h.Info.ExpireMs != 0 || h.RedriveOf != 0 || l.IsRedrivenInPlace(priority, h.Info.Seq) {
+		return false, m.state.LogTimeMs, err
 	}
-	if at := g.expiryMs(h.AcceptedMs, &h.Info, false); at == 0 || at > m.logTimeMs {
-		return false, g.ttlStartMs(h.AcceptedMs, &h.Info), nil
+	if at := g.ExpiryMs(h.AcceptedMs, &h.Info, false); at == 0 || at > m.state.LogTimeMs {
+		return false, g.TTLStartMs(h.AcceptedMs, &h.Info), nil
 	}
 	return true, 0, m.endHead(g, r, l, priority, &h, ReasonExpired)
 }
@@ -238,14 +218,14 @@ func (m *Machine) expireHeadByGroupTTL(g *group, r *repo, l *lane, priority Prio
 // expireByGroupTTL ends at most limit packets in lanes that no worker leases. It finds them through
 // the ready index: a lane's time there is not earlier than the arrival of its head.
 func (m *Machine) expireByGroupTTL(limit int) error {
-	for g := range m.busyGroups() {
+	for g := range m.state.BusyGroups() {
 		if g.Cfg.TimeToLiveMs == 0 || limit <= 0 {
 			continue
 		}
 		if err := m.storeTouched(); err != nil { // the index must include this entry's changes so far
 			return err
 		}
-		names, err := m.lanesPastGroupTTL(g, m.logTimeMs, limit)
+		names, err := m.state.LanesPastGroupTTL(g, m.state.LogTimeMs, limit)
 		if err != nil {
 			return err
 		}
@@ -266,14 +246,14 @@ func (m *Machine) expireByGroupTTL(limit int) error {
 
 // expireLaneByGroupTTL ends at most limit expired packets of a lane. It then reindexes the lane
 // under the earliest time from which a remaining head's time to live counts.
-func (m *Machine) expireLaneByGroupTTL(g *group, name []byte, limit int) (n int, err error) {
-	r, l, err := m.loadRepoLane(g, name)
+func (m *Machine) expireLaneByGroupTTL(g *state.Group, name []byte, limit int) (n int, err error) {
+	r, l, err := m.state.LoadRepoLane(g, name)
 	if err != nil {
 		return 0, err
 	}
-	since := m.logTimeMs
+	since := m.state.LogTimeMs
 	for priority := range Priority(Priorities) {
-		for hasWaiting(r, l, priority) {
+		for state.HasWaiting(r, l, priority) {
 			if n == limit {
 				return n, nil // more may have expired, so the lane keeps its index time
 			}
@@ -288,7 +268,7 @@ func (m *Machine) expireLaneByGroupTTL(g *group, name []byte, limit int) (n int,
 			n++
 		}
 	}
-	l.reindexAtMs = since
+	l.ReindexAtMs = since
 	m.touchLane(g, r, l)
 	return n, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -138,7 +139,7 @@ func TestLessonBounds(t *testing.T) {
 			if more, err = lesson.Read(r.state, 50); err != nil {
 				t.Fatal(err)
 			}
-			if n := len(lesson.hashes); x.filterBytes > 0 && n > x.filterBytes/2 {
+			if n := lesson.LoadedIDs(); x.filterBytes > 0 && n > x.filterBytes/2 {
 				t.Errorf("%d ids in memory, for filters of %d bytes", n, x.filterBytes)
 			}
 		}
@@ -161,7 +162,7 @@ func TestLessonBounds(t *testing.T) {
 func TestFiltersAreBounded(t *testing.T) {
 	c := newCluster(t)
 	for _, r := range c.replicas {
-		r.opt.FilterBytes = 3 * minSegmentKeys * bloomBitsPerKey / 8
+		r.opt.FilterBytes = 3 * state.MinSegmentKeys * state.BloomBitsPerKey / 8
 		r.restart()
 	}
 	c.do(settings(nil))
@@ -173,9 +174,9 @@ func TestFiltersAreBounded(t *testing.T) {
 		c.publishOne("a", withID(fmt.Sprint("id", i)))
 	}
 	sum := 0
-	for i := range c.first().buckets {
-		if f := c.first().buckets[i].bloom; f != nil {
-			sum += f.bytes()
+	for i := range c.first().state.Buckets {
+		if f := c.first().state.Buckets[i].Bloom; f != nil {
+			sum += f.Bytes()
 		}
 	}
 	if sum == 0 || sum > c.replicas[0].opt.FilterBytes {
@@ -187,37 +188,6 @@ func TestFiltersAreBounded(t *testing.T) {
 		}
 	}
 	c.compare()
-}
-
-// A filter contains all its keys, however they were added, and has few false positives.
-func TestBloom(t *testing.T) {
-	hash := func(i int) uint64 { return hashKeySuffix(fmt.Append(nil, i)) }
-	const n = 20_000
-	grown := newBloom(0)
-	for i := range n / 2 {
-		grown.add(hash(i))
-	}
-	older := newBloom(0)
-	hashes := make([]uint64, 0, n/2)
-	for i := n / 2; i < n; i++ {
-		hashes = append(hashes, hash(i))
-	}
-	older.addAll(hashes)
-	grown.merge(older)
-	for i := range n {
-		if !grown.mayContain(hash(i)) {
-			t.Fatalf("%d is not in it", i)
-		}
-	}
-	wrong := 0
-	for i := n; i < 2*n; i++ {
-		if grown.mayContain(hash(i)) {
-			wrong++
-		}
-	}
-	if wrong > n/50 {
-		t.Errorf("%d of %d others are in it", wrong, n)
-	}
 }
 
 // restartedWithIDs returns a replica that has still to load the filters of two buckets.
@@ -236,7 +206,7 @@ func restartedWithIDs(t *testing.T, filterBytes int) *testReplica {
 
 // New ids may use up the memory while a loader reads.
 func TestInstalledFilterStaysWithinTheMemoryLimit(t *testing.T) {
-	const segment = minSegmentKeys * bloomBitsPerKey / 8
+	const segment = state.MinSegmentKeys * state.BloomBitsPerKey / 8
 	for _, limit := range []int{64 + segment, segment} { // the filter is dropped at the installation, or before
 		r := restartedWithIDs(t, limit)
 		l := r.m.NextFilterLoader()
@@ -245,7 +215,7 @@ func TestInstalledFilterStaysWithinTheMemoryLimit(t *testing.T) {
 		testkit.Equal(t, "error", r.m.Apply(3, 1, entry(r.m.LogTime(), publishOf("a", withID("more"))), &r.eff), nil)
 		r.state.write(&r.eff)
 		r.m.InstallFilter(l)
-		testkit.Equal(t, "bytes", r.m.buckets[1].bytes(), 0)
+		testkit.Equal(t, "bytes", r.m.state.Buckets[1].Bytes(), 0)
 		res := r.apply(4, entry(r.m.LogTime()+10*minute, publishOf("a", withID("new"), withID("in a new bucket"))))
 		testkit.Equal(t, "results", res.Publish, []PublishResult{{Seq: 2, Code: Duplicate}, {Seq: 4}})
 	}
@@ -274,6 +244,6 @@ func TestRepositoryCreatedDuringTheLoadingOfTheFilterIsKnown(t *testing.T) {
 	testkit.Equal(t, "error", r.m.Apply(2, 1, entry(1, publishOf("new", positioned("p", 1, 1))), &r.eff), nil)
 	r.state.write(&r.eff)
 	r.m.InstallFilter(l)
-	r.m.repos = newRepoCache(1, 1<<20, 0) // as after an eviction
+	r.m.state.Repos = state.NewRepoCache(1, 1<<20, 0) // as after an eviction
 	testkit.Equal(t, "position", answer(r.m.Position([]byte("new"), []byte("p"))), answer(uint64(1), uint64(1), true, nil))
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 )
 
@@ -55,20 +56,20 @@ func FuzzRecords(f *testing.F) {
 		f.Add(g.bytes)
 	}
 	f.Fuzz(func(_ *testing.T, b []byte) {
-		_ = (&repo{}).Decode(b)
+		_ = (&state.Repo{}).Decode(b)
 		_ = (&record.Producer{}).Decode(b)
 		_ = (&record.Run{}).Decode(b)
-		_ = (&lane{}).Decode(b)
-		_ = (&group{}).Decode(b)
+		_ = (&state.Lane{}).Decode(b)
+		_ = (&state.Group{}).Decode(b)
 		_ = (&record.Dead{}).Decode(b)
 		_ = (&record.Redriven{}).Decode(b)
 		_ = (&WorkerResult{}).Decode(b)
 		_ = (&Config{}).Decode(b)
 		_ = (&GroupConfig{}).Decode(b)
 		_ = (&Machine{}).decodeStats(b)
-		_ = (&namespaceState{}).Decode(b)
+		_ = (&state.Namespace{}).Decode(b)
 		_ = (&NamespaceConfig{}).Decode(b)
-		(&dedupBucket{}).DecodeShared(b)
+		(&state.DedupBucket{}).DecodeShared(b)
 		_ = (&record.Valued{}).Decode(b)
 		_ = (&record.Valued{}).DecodePlace(b)
 		_ = new(record.Metadata).Decode(b)

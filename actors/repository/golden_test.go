@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 var update = flag.Bool("update", false, "write the golden files: only when the format's version rises")
@@ -22,8 +23,8 @@ type goldenRecord struct {
 
 // goldenRecords returns one sample of each durable format: entries, keys and values.
 func goldenRecords() []goldenRecord {
-	m := &Machine{View: View{keys: record.Keys{Partition: 0x0102}, logTimeMs: 1_700_000_000_123, stats: record.Stats{PacketCounts: record.PacketCounts{Retained: [Priorities]uint64{1, 2, 300}, Accepted: [Priorities]uint64{7, 900, 300}, Bytes: 4000}, NextBucket: 9}}}
-	m.buckets = []dedupBucket{{Bucket: record.Bucket{ID: 8, StartMs: 1_700_000_000_000, EndMs: 1_700_000_600_000, UntilMs: 1_700_003_600_000}}}
+	m := &Machine{state: state.Partition{Keys: record.Keys{Partition: 0x0102}, LogTimeMs: 1_700_000_000_123, Stats: record.Stats{PacketCounts: record.PacketCounts{Retained: [Priorities]uint64{1, 2, 300}, Accepted: [Priorities]uint64{7, 900, 300}, Bytes: 4000}, NextBucket: 9}}}
+	m.state.Buckets = []state.DedupBucket{{Bucket: record.Bucket{ID: 8, StartMs: 1_700_000_000_000, EndMs: 1_700_000_600_000, UntilMs: 1_700_003_600_000}}}
 	x := record.Run{Index: 77, AcceptedMs: 1_700_000_000_123, Base: 40, End: 2100, Packets: []record.RunPacket{
 		{Seq: 5, Offset: 40, Length: 1000, CRC: 0xdeadbeef, Flags: record.PacketHasPosition},
 		{Seq: 7, Offset: 1100, Length: 1000, CRC: 1, Flags: record.PacketHasID | record.PacketHasTTL | record.PacketHasDelay, ExpireMs: 1_700_000_060_123, DeliverAtMs: 1_700_000_001_123},
@@ -101,28 +102,28 @@ func goldenRecords() []goldenRecord {
 		{"value/lease", l.AppendLease(nil)},
 		{"value/config", cfg.Append(nil)},
 		{"value/stats", m.appendStats(nil)},
-		{"key/applied", clone(m.keys.Meta(record.MetaApplied))},
-		{"key/conf", clone(m.keys.Meta(record.MetaRaftConf))},
-		{"key/group", clone(m.keys.Group(3))},
-		{"key/repository", clone(m.keys.Repo("a\x00b"))},
-		{"key/producer", clone(m.keys.Producer("acme/api", []byte("p")))},
-		{"key/lane", clone(m.keys.Lane(3, "acme/api"))},
-		{"key/run", clone(m.keys.Run("acme/api", PriorityNormal, 7))},
-		{"key/id", clone(m.keys.ID(8, "acme/api", []byte("id-1")))},
-		{"key/runnable", clone(m.keys.Ready(3, PriorityLow, 1_700_000_002_000, "acme/api"))},
-		{"key/lease", clone(m.keys.Lease(3, "acme/api"))},
-		{"key/dead", clone(m.keys.Dead(3, "acme/api", 7))},
-		{"key/deadline", clone(m.keys.Deadline(1_700_000_060_123, "acme/api", PriorityNormal, 7))},
-		{"key/age", clone(m.keys.Age(1_700_000_000_000, 7, 1))},
-		{"key/dead-age", clone(m.keys.DeadAge(1_700_000_000_500, 3, "acme/api", 7))},
-		{"key/idle", clone(m.keys.IdleProducer(1_700_000_000_000, "acme/api", []byte("p")))},
-		{"key/manifest", clone(m.keys.Manifest(77))},
-		{"key/spill", clone(m.keys.Spill(77, 40, record.SpillSingle))},
-		{"key/result", clone(m.keys.Result(8, 3, "acme/api", 7))},
-		{"key/payload", clone(m.keys.Payload(&d.Ref, record.PayloadRedriven, 3, "acme/api", 7))},
-		{"key/redriven", clone(m.keys.Redriven(3, "acme/api", PriorityLow, 9))},
-		{"key/parking", clone(m.keys.Parking(3, "acme/api"))},
-		{"key/fence", clone(m.keys.Fence("p"))},
+		{"key/applied", clone(m.state.Keys.Meta(record.MetaApplied))},
+		{"key/conf", clone(m.state.Keys.Meta(record.MetaRaftConf))},
+		{"key/group", clone(m.state.Keys.Group(3))},
+		{"key/repository", clone(m.state.Keys.Repo("a\x00b"))},
+		{"key/producer", clone(m.state.Keys.Producer("acme/api", []byte("p")))},
+		{"key/lane", clone(m.state.Keys.Lane(3, "acme/api"))},
+		{"key/run", clone(m.state.Keys.Run("acme/api", PriorityNormal, 7))},
+		{"key/id", clone(m.state.Keys.ID(8, "acme/api", []byte("id-1")))},
+		{"key/runnable", clone(m.state.Keys.Ready(3, PriorityLow, 1_700_000_002_000, "acme/api"))},
+		{"key/lease", clone(m.state.Keys.Lease(3, "acme/api"))},
+		{"key/dead", clone(m.state.Keys.Dead(3, "acme/api", 7))},
+		{"key/deadline", clone(m.state.Keys.Deadline(1_700_000_060_123, "acme/api", PriorityNormal, 7))},
+		{"key/age", clone(m.state.Keys.Age(1_700_000_000_000, 7, 1))},
+		{"key/dead-age", clone(m.state.Keys.DeadAge(1_700_000_000_500, 3, "acme/api", 7))},
+		{"key/idle", clone(m.state.Keys.IdleProducer(1_700_000_000_000, "acme/api", []byte("p")))},
+		{"key/manifest", clone(m.state.Keys.Manifest(77))},
+		{"key/spill", clone(m.state.Keys.Spill(77, 40, record.SpillSingle))},
+		{"key/result", clone(m.state.Keys.Result(8, 3, "acme/api", 7))},
+		{"key/payload", clone(m.state.Keys.Payload(&d.Ref, record.PayloadRedriven, 3, "acme/api", 7))},
+		{"key/redriven", clone(m.state.Keys.Redriven(3, "acme/api", PriorityLow, 9))},
+		{"key/parking", clone(m.state.Keys.Parking(3, "acme/api"))},
+		{"key/fence", clone(m.state.Keys.Fence("p"))},
 		{"entry/publish", entry(1_700_000_000_123, publishOf("acme/api", packet("x"),
 			&PublishPacket{Raw: []byte("y"), Tail: []byte("t"), RawCRC: 7, ContentCRC: 8, Priority: PriorityHigh, Producer: []byte("p"), Epoch: 1, Sequence: 300, ID: []byte("i"), TTLMs: 5000, DeliverAfterMs: 200},
 			&PublishPacket{Raw: []byte("z"), Producer: []byte("p"), Epoch: 1, Sequence: 301}))},

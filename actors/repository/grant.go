@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
@@ -41,7 +42,7 @@ func (m *Machine) applyGrant(kind byte, body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode grant: %w", d.Err())
 	}
-	res, err := m.grantInGroup(m.group(gid), &q)
+	res, err := m.grantInGroup(m.state.Group(gid), &q)
 	if err != nil {
 		return err
 	}
@@ -50,7 +51,7 @@ func (m *Machine) applyGrant(kind byte, body []byte) error {
 }
 
 // grantInGroup applies the group's settings to a request. g may be nil.
-func (m *Machine) grantInGroup(g *group, q *grantRequest) (GrantResult, error) {
+func (m *Machine) grantInGroup(g *state.Group, q *grantRequest) (GrantResult, error) {
 	switch {
 	case g == nil:
 		return GrantResult{Code: UnknownGroup}, nil
@@ -62,7 +63,7 @@ func (m *Machine) grantInGroup(g *group, q *grantRequest) (GrantResult, error) {
 	}
 	q.maxAhead = max(q.maxItems, 1)
 	q.maxItems = max(int(min(uint64(q.maxItems), g.Cfg.MaxBatch)), 1)
-	if m.mayBeLimited(g) {
+	if m.state.MayBeLimited(g) {
 		if err := m.openAccount(g); err != nil {
 			return GrantResult{}, err
 		}
@@ -71,42 +72,42 @@ func (m *Machine) grantInGroup(g *group, q *grantRequest) (GrantResult, error) {
 	return m.grantLane(g, q)
 }
 
-func (m *Machine) grantLane(g *group, q *grantRequest) (GrantResult, error) {
-	r, err := m.loadRepo(q.repo)
+func (m *Machine) grantLane(g *state.Group, q *grantRequest) (GrantResult, error) {
+	r, err := m.state.LoadRepo(q.repo)
 	if err != nil {
 		return GrantResult{}, err
 	}
-	if r.LastSeq == 0 || m.levelManaged() && namespace.Of(q.repo) != g.ns.Cfg.ID {
+	if r.LastSeq == 0 || m.state.LevelManaged() && namespace.Of(q.repo) != g.Namespace.Cfg.ID {
 		return GrantResult{Code: Empty}, nil
 	}
-	l, err := m.loadLane(g, r)
+	l, err := m.state.LoadLane(g, r)
 	if err != nil {
 		return GrantResult{}, err
 	}
-	defer func() { l.granted = l.touched }()
-	switch backoffEnd := l.backoffEndMs(); {
+	defer func() { l.Granted = l.Touched }()
+	switch backoffEnd := l.BackoffEndMs(); {
 	case l.Token != 0 && q.grows != 0:
 		return m.growLease(g, r, l, q)
 	case l.Token != 0:
 		return GrantResult{Code: Leased}, nil
-	case l.isHalted():
+	case l.IsHalted():
 		return GrantResult{Code: Halted}, nil
-	case len(g.marksFor(r.id)) > 0:
+	case len(g.MarksFor(r.ID)) > 0:
 		m.touchLane(g, r, l) // it leaves the ready index until the walk arrives
 		return GrantResult{Code: Halted}, nil
 	case l.Ended[0].Token == Token(m.index): // one grant per lane and entry, or two leases would share a token
-		return GrantResult{Code: NotReady, ReadyMs: m.logTimeMs}, nil
-	case backoffEnd > m.logTimeMs:
+		return GrantResult{Code: NotReady, ReadyMs: m.state.LogTimeMs}, nil
+	case backoffEnd > m.state.LogTimeMs:
 		return GrantResult{Code: NotReady, ReadyMs: backoffEnd}, nil
 	}
 	if q.grows != 0 && m.mayGrow(g, r, l) {
 		q.maxItems = q.maxAhead
 	}
-	l.cachesRuns = true
+	l.CachesRuns = true
 	res := GrantResult{Code: Empty}
-	priorities, mixed := l.priorityOrder(r, q.inTurn)
+	priorities, mixed := l.PriorityOrder(r, q.inTurn)
 	for _, priority := range priorities {
-		if !hasWaiting(r, l, priority) {
+		if !state.HasWaiting(r, l, priority) {
 			continue
 		}
 		readyMs, err := m.selectForGrant(g, r, l, priority, q.maxItems, q.maxBytes)
@@ -124,16 +125,16 @@ func (m *Machine) grantLane(g *group, q *grantRequest) (GrantResult, error) {
 }
 
 // grantPicked leases m.picked, if the group's limits allow it. mixed is true if other priorities have packets too.
-func (m *Machine) grantPicked(g *group, r *repo, l *lane, priority Priority, q *grantRequest, mixed bool) (res GrantResult, err error) {
+func (m *Machine) grantPicked(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, q *grantRequest, mixed bool) (res GrantResult, err error) {
 	if g.Account != nil {
 		if code, err := m.chargeLease(g, r, l, priority, q); code != OK || err != nil {
-			return GrantResult{Code: code, ReadyMs: m.logTimeMs}, err
+			return GrantResult{Code: code, ReadyMs: m.state.LogTimeMs}, err
 		}
 	}
-	l.advanceTurn(mixed && q.inTurn)
+	l.AdvanceTurn(mixed && q.inTurn)
 	m.startLease(g, r, l, priority, q.session, uint32(q.leaseMs), &res)
 	if q.worker != nil {
-		l.Worker, l.LeasedMs = q.worker, m.logTimeMs
+		l.Worker, l.LeasedMs = q.worker, m.state.LogTimeMs
 	}
 	if l.OutputThrough != 0 {
 		err = m.renewLeasedOutputs(g, r, l)
@@ -143,7 +144,7 @@ func (m *Machine) grantPicked(g *group, r *repo, l *lane, priority Priority, q *
 
 // selectForGrant removes expired heads, and then puts the deliverable packets of one priority into m.picked. If
 // the head is delayed or debounced, it returns the time at which the head becomes ready.
-func (m *Machine) selectForGrant(g *group, r *repo, l *lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
+func (m *Machine) selectForGrant(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
 	if readyMs, err = m.selectUnexpired(g, r, l, priority, maxItems, maxBytes); err != nil || l.Valued == 0 || len(m.picked) == 0 {
 		return readyMs, err
 	}
@@ -151,7 +152,7 @@ func (m *Machine) selectForGrant(g *group, r *repo, l *lane, priority Priority, 
 }
 
 // selectUnexpired is like selectForGrant, but ignores the packets' values and the debounce.
-func (m *Machine) selectUnexpired(g *group, r *repo, l *lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
+func (m *Machine) selectUnexpired(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
 	for expiredHeads := 0; ; expiredHeads++ {
 		limit := maxItems
 		if l.Heads[priority].NotBeforeMs != 0 {
@@ -161,8 +162,8 @@ func (m *Machine) selectUnexpired(g *group, r *repo, l *lane, priority Priority,
 		if err != nil || expired == 0 {
 			return readyMs, err
 		}
-		if expiredHeads == maxExpiredPerGrant && (g.Cfg.TimeToLiveMs > 0 || m.levelCorrected()) {
-			return m.logTimeMs, nil // the next grant or expire command continues
+		if expiredHeads == maxExpiredPerGrant && (g.Cfg.TimeToLiveMs > 0 || m.state.LevelCorrected()) {
+			return m.state.LogTimeMs, nil // the next grant or expire command continues
 		}
 		done, _, err := m.expireHeadByGroupTTL(g, r, l, priority)
 		if err == nil && !done {
@@ -176,27 +177,27 @@ func (m *Machine) selectUnexpired(g *group, r *repo, l *lane, priority Priority,
 
 // pickAfter fills m.picked with the packets above the cursor. If the first of these packets has expired, pickAfter
 // returns its sequence instead.
-func (m *Machine) pickAfter(g *group, r *repo, l *lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
+func (m *Machine) pickAfter(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
-	if l.Redriven[priority] > 0 || l.isSparse(priority) {
+	if l.Redriven[priority] > 0 || l.IsSparse(priority) {
 		return m.pickWithRedriven(g, r, l, priority, cursor, maxItems, maxBytes)
 	}
 	size := uint64(0)
-	for w := m.iterateRuns(r, l, priority, cursor+1); ; {
-		x, err := w.next()
+	for w := m.state.IterateRuns(r, l, priority, cursor+1); ; {
+		x, err := w.Next()
 		if err != nil || x == nil {
 			return 0, 0, err
 		}
 		for i := x.IndexAbove(cursor); i < len(x.Packets); i++ {
 			it, head := &x.Packets[i], len(m.picked) == 0
-			expiryMs := g.expiryMs(x.AcceptedMs, it, l.isRedrivenInPlace(priority, it.Seq))
+			expiryMs := g.ExpiryMs(x.AcceptedMs, it, l.IsRedrivenInPlace(priority, it.Seq))
 			switch {
-			case expiryMs != 0 && expiryMs <= m.logTimeMs:
+			case expiryMs != 0 && expiryMs <= m.state.LogTimeMs:
 				if head {
 					return it.Seq, 0, nil
 				}
 				return 0, 0, nil
-			case it.DeliverAtMs > m.logTimeMs:
+			case it.DeliverAtMs > m.state.LogTimeMs:
 				if head {
 					return 0, it.DeliverAtMs, nil
 				}
@@ -214,39 +215,39 @@ func (m *Machine) pickAfter(g *group, r *repo, l *lane, priority Priority, curso
 }
 
 // pickWithRedriven is like pickAfter, for a lane that has redriven packets, has gaps, or filters by kind.
-func (m *Machine) pickWithRedriven(g *group, r *repo, l *lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
-	list, err := m.listWaiting(g, r, l, priority, cursor, math.MaxUint64-1, maxItems)
+func (m *Machine) pickWithRedriven(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
+	list, err := m.state.ListWaiting(g, r, l, priority, cursor, math.MaxUint64-1, maxItems)
 	if err != nil {
 		return 0, 0, err
 	}
 	size := uint64(0)
 	for i := range list {
 		x := &list[i]
-		expiryMs := g.expiryMs(x.AcceptedMs, &x.Info, x.RedriveOf != 0 || l.isRedrivenInPlace(priority, x.Info.Seq))
-		expires := expiryMs != 0 && expiryMs <= m.logTimeMs
+		expiryMs := g.ExpiryMs(x.AcceptedMs, &x.Info, x.RedriveOf != 0 || l.IsRedrivenInPlace(priority, x.Info.Seq))
+		expires := expiryMs != 0 && expiryMs <= m.state.LogTimeMs
 		switch {
 		case i == 0 && expires:
 			return x.Info.Seq, 0, nil
-		case i == 0 && x.Info.DeliverAtMs > m.logTimeMs:
+		case i == 0 && x.Info.DeliverAtMs > m.state.LogTimeMs:
 			return 0, x.Info.DeliverAtMs, nil
-		case i > 0 && (expires || x.Info.DeliverAtMs > m.logTimeMs || size+uint64(x.Info.Size()) > maxBytes):
+		case i > 0 && (expires || x.Info.DeliverAtMs > m.state.LogTimeMs || size+uint64(x.Info.Size()) > maxBytes):
 			return 0, 0, nil
 		}
 		size += uint64(x.Info.Size())
-		m.picked = append(m.picked, granted(x))
+		m.picked = append(m.picked, state.Granted(x))
 	}
 	return 0, 0, nil
 }
 
 // startLease creates the lease for m.picked and fills res.
-func (m *Machine) startLease(g *group, r *repo, l *lane, priority Priority, session []byte, leaseMs uint32, res *GrantResult) {
+func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, session []byte, leaseMs uint32, res *GrantResult) {
 	h := &l.Heads[priority]
 	if first := m.picked[0].Seq; h.Seq != first {
 		*h = record.HeadAttempts{Seq: first}
 	}
 	h.Attempts++ // counted at the grant, so that a packet that crashes its workers uses up its attempts
 	l.Token, l.LeasePriority, l.LeaseLast = Token(m.index), priority, m.picked[len(m.picked)-1].Seq
-	l.LeaseMs, l.dirty = leaseMs, true
+	l.LeaseMs, l.Dirty = leaseMs, true
 	if l.Session != string(session) { // a lane often keeps its worker: avoid the allocation
 		l.Session = string(session)
 	}
@@ -255,11 +256,11 @@ func (m *Machine) startLease(g *group, r *repo, l *lane, priority Priority, sess
 		Packets: m.keepPicked(), More: r.Priorities[priority].Last > l.LeaseLast || l.Redriven[priority] > 0,
 		Suspect: h.Failures.AllSilent(),
 	}
-	if l.byKind {
+	if l.ByKind {
 		res.More = l.Taken[priority]+l.Redriven[priority] > uint64(len(m.picked))
 	}
 	for other := range Priority(Priorities) {
-		res.OtherPriorities = res.OtherPriorities || other != priority && hasWaiting(r, l, other)
+		res.OtherPriorities = res.OtherPriorities || other != priority && state.HasWaiting(r, l, other)
 	}
 	m.touchLane(g, r, l)
 }
@@ -275,7 +276,7 @@ func (m *Machine) keepPicked() []GrantedPacket {
 // older builds ignore these bytes. Consecutive grants are usually for the same worker, and then
 // nothing is allocated.
 func (m *Machine) decodeGrantWorker(d *decode.Decoder) *Worker {
-	if !m.levelWorkerRecords() {
+	if !m.state.LevelWorkerRecords() {
 		return nil
 	}
 	var name, version []byte
@@ -286,8 +287,4 @@ func (m *Machine) decodeGrantWorker(d *decode.Decoder) *Worker {
 		m.lastWorker = &Worker{Name: string(name), Version: string(version)}
 	}
 	return m.lastWorker
-}
-
-func granted(x *record.Packet) GrantedPacket {
-	return GrantedPacket{Seq: x.Info.Seq, Ref: x.Ref, AcceptedMs: x.AcceptedMs, RedriveOf: x.RedriveOf, FirstSeq: record.FirstSeq(x.RedriveOf, x.EarlierSeqs)}
 }

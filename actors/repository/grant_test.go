@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -62,7 +63,7 @@ func TestPrioritiesOfALaneTakeTurns(t *testing.T) {
 	c.do(settings(nil, nil))
 	c.do(publishOf("a", prioritized(PriorityHigh), prioritized(PriorityNormal), prioritized(PriorityLow)))
 	got := ""
-	for range 2 * priorityTurns {
+	for range 2 * state.PriorityTurns {
 		res := c.do(func(e *EntryBuilder) { e.AddGrant(&Grant{Group: 1, Repo: []byte("a"), InTurn: true}) }).Grants[0]
 		got += res.Priority.String()[:1]
 		c.settle(Settle{Group: 1, Repo: []byte("a"), Token: res.Token, Kind: SettleRelease})

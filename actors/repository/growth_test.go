@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // applyCost is the work that entries cause in the state.
@@ -141,8 +143,8 @@ func (m *costMeter) park(g GroupID, repo string, n int) {
 }
 
 func (m *costMeter) depthOf(g GroupID) (waiting [Priorities]uint64, dead uint64) {
-	x := m.m.group(g)
-	return m.m.waitingCounts(x), x.Dead
+	x := m.m.state.Group(g)
+	return m.m.state.WaitingCounts(x), x.Dead
 }
 
 // spill copies the referenced payloads out of the log, as before a truncation.
@@ -385,7 +387,7 @@ func TestGrowthOfGroups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			perGroup := func(groups int) int {
 				m := newMeter(t, entryShape{each: 50}, settings(nil, make([]func(*GroupConfig), groups)...))
-				m.opt = Options{CachedRepositories: 4, RecordCacheBytes: shardBytes}
+				m.opt = Options{CachedRepositories: 4, RecordCacheBytes: state.ShardBytes}
 				m.restart()
 				for i := range repos {
 					m.publish(fmt.Sprint(i), 5, packet("x"))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // A hold is a group limit (limits.go). It allows no lease before UntilMs, and then one trial lease at a time. Each finished trial raises that number by one.
@@ -13,19 +14,19 @@ import (
 
 // startHold holds the group in this partition; the leader notifies the other partitions. The epoch is the log
 // time, so that it exceeds the epoch of any hold that this partition has missed.
-func (m *Machine) startHold(g *group, forMs uint64) {
+func (m *Machine) startHold(g *state.Group, forMs uint64) {
 	if forMs == 0 {
 		forMs = g.Cfg.BackoffBaseMs
 	}
 	last := g.Account.Loan.Hold
-	epoch := max(last.Epoch+1, uint64(m.logTimeMs))
-	g.Account.Merge(Loan{Hold: Hold{Resumes: last.Resumes, Epoch: epoch, UntilMs: m.logTimeMs + int64(min(forMs, maxRetryAfterMs))}})
+	epoch := max(last.Epoch+1, uint64(m.state.LogTimeMs))
+	g.Account.Merge(Loan{Hold: Hold{Resumes: last.Resumes, Epoch: epoch, UntilMs: m.state.LogTimeMs + int64(min(forMs, maxRetryAfterMs))}})
 	m.eff.Results.Held = append(m.eff.Results.Held, g.Cfg.ID)
 }
 
 // endResumedHold ends a hold that began before the group was last resumed.
-func (m *Machine) endResumedHold(g *group) {
-	if g.Account != nil && m.levelCombined() {
+func (m *Machine) endResumedHold(g *state.Group) {
+	if g.Account != nil && m.state.LevelCombined() {
 		g.Account.Merge(Loan{Hold: Hold{Resumes: g.Cfg.Resumes}})
 	}
 }
@@ -35,31 +36,31 @@ const heldDelaySpanMs, maxHeldDelays = 10 * minute, 1024
 
 // dropHeldDelays ends the delays of the packets that caused a hold, when the partition reaches LevelCombined. Lower
 // levels delay both the group and the packet, so the packet would keep waiting after the group is resumed.
-func (m *Machine) dropHeldDelays(g *group) error {
-	if g.Account == nil || g.Account.Loan.Hold.UntilMs <= m.logTimeMs {
+func (m *Machine) dropHeldDelays(g *state.Group) error {
+	if g.Account == nil || g.Account.Loan.Hold.UntilMs <= m.state.LogTimeMs {
 		return nil
 	}
 	if err := m.storeTouched(); err != nil { // the scan must see the settlements of this entry
 		return err
 	}
 	untilMs := g.Account.Loan.Hold.UntilMs
-	fromMs, prefix := max(untilMs-heldDelaySpanMs, m.logTimeMs+int64(g.Cfg.BackoffMaxMs)), len(m.keys.GroupPrefix(record.TableReady, g.Cfg.ID))
+	fromMs, prefix := max(untilMs-heldDelaySpanMs, m.state.LogTimeMs+int64(g.Cfg.BackoffMaxMs)), len(m.state.Keys.GroupPrefix(record.TableReady, g.Cfg.ID))
 	for priority := Priority(0); priority < Priorities && fromMs <= untilMs; priority++ {
-		keys, err := m.listKeys(bytes.Clone(m.keys.Ready(g.Cfg.ID, priority, fromMs, "")), bytes.Clone(m.keys.Ready(g.Cfg.ID, priority, untilMs+1, "")), maxHeldDelays)
+		keys, err := m.state.ListKeys(bytes.Clone(m.state.Keys.Ready(g.Cfg.ID, priority, fromMs, "")), bytes.Clone(m.state.Keys.Ready(g.Cfg.ID, priority, untilMs+1, "")), maxHeldDelays)
 		if err != nil {
 			return err
 		}
 		for _, key := range keys {
 			name, ok := record.ReadyKeyRepo(key[prefix:])
 			if !ok {
-				return corrupt(key, "ready index")
+				return state.Corrupt(key, "ready index")
 			}
-			r, l, err := m.loadRepoLane(g, name)
+			r, l, err := m.state.LoadRepoLane(g, name)
 			if err != nil {
 				return err
 			}
-			if at, ok := l.backoffPriority(m.logTimeMs); ok && int(l.Heads[at].Attempts) < len(l.Heads[at].Failures) { // the packet had an uncharged retry
-				l.Heads[at].NotBeforeMs, l.dirty = m.logTimeMs, true
+			if at, ok := l.BackoffPriority(m.state.LogTimeMs); ok && int(l.Heads[at].Attempts) < len(l.Heads[at].Failures) { // the packet had an uncharged retry
+				l.Heads[at].NotBeforeMs, l.Dirty = m.state.LogTimeMs, true
 				m.touchLane(g, r, l)
 			}
 		}

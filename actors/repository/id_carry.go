@@ -5,24 +5,25 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
 )
 
 func (m *Machine) storeCarry() {
-	if m.carry.Repos == 0 && m.carry.EndMs == 0 {
-		m.eff.delete(m.keys.Meta(record.MetaCarry))
+	if m.state.Carry.Repos == 0 && m.state.Carry.EndMs == 0 {
+		m.eff.delete(m.state.Keys.Meta(record.MetaCarry))
 		return
 	}
-	m.vbuf = m.carry.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Meta(record.MetaCarry), m.vbuf)
+	m.vbuf = m.state.Carry.Append(m.vbuf[:0])
+	m.eff.set(m.state.Keys.Meta(record.MetaCarry), m.vbuf)
 }
 
 // bucketsFull reports whether the default namespace must extend its newest bucket instead of opening a new bucket.
 // From LevelManaged on, it ignores up to maxBuckets expired buckets that housekeeping has not deleted yet.
 func (m *Machine) bucketsFull() bool {
-	n := len(m.buckets)
-	return n >= 2*maxBuckets || n >= maxBuckets && !m.bucketExpired(&m.buckets[n-maxBuckets], m.logTimeMs)
+	n := len(m.state.Buckets)
+	return n >= 2*maxBuckets || n >= maxBuckets && !m.state.BucketExpired(&m.state.Buckets[n-maxBuckets], m.state.LogTimeMs)
 }
 
 // retireBuckets deletes the expired buckets, each after it has moved the ids of the packets that still
@@ -41,19 +42,19 @@ func (m *Machine) retireBuckets(limit int) error {
 		id := b.ID
 		m.deleteBucket(id)
 		if b.IsShared() {
-			m.eff.delete(m.keys.SharedBucket(id))
-			m.sharedBuckets = slices.DeleteFunc(m.sharedBuckets, func(x dedupBucket) bool { return x.ID == id })
+			m.eff.delete(m.state.Keys.SharedBucket(id))
+			m.state.SharedBuckets = slices.DeleteFunc(m.state.SharedBuckets, func(x state.DedupBucket) bool { return x.ID == id })
 		} else {
-			m.buckets, m.statsDirty = slices.Delete(m.buckets, 0, 1), true
+			m.state.Buckets, m.statsDirty = slices.Delete(m.state.Buckets, 0, 1), true
 		}
 	}
 }
 
 // nextExpiredBucket returns the expired bucket whose ids are being moved, or else the first one, or nil.
-func (m *Machine) nextExpiredBucket() (next *dedupBucket) {
-	for _, list := range [][]dedupBucket{m.buckets[:min(len(m.buckets), 1)], m.sharedBuckets} {
+func (m *Machine) nextExpiredBucket() (next *state.DedupBucket) {
+	for _, list := range [][]state.DedupBucket{m.state.Buckets[:min(len(m.state.Buckets), 1)], m.state.SharedBuckets} {
 		for i := range list {
-			if b := &list[i]; m.bucketExpired(b, m.logTimeMs) && (next == nil || m.carry.IsAt(&b.Bucket)) {
+			if b := &list[i]; m.state.BucketExpired(b, m.state.LogTimeMs) && (next == nil || m.state.Carry.IsAt(&b.Bucket)) {
 				next = b
 			}
 		}
@@ -65,17 +66,17 @@ func (m *Machine) nextExpiredBucket() (next *dedupBucket) {
 const idsPerScan = 64
 
 // carryIDs continues to move the waiting ids of an expired bucket. n is at least limit unless done.
-func (m *Machine) carryIDs(b *dedupBucket, limit int) (n int, done bool, err error) {
+func (m *Machine) carryIDs(b *state.DedupBucket, limit int) (n int, done bool, err error) {
 	s := carryStep{m: m, endMs: b.EndMs}
-	if s.anyRedriven, err = m.hasPrefix(m.keys.Table(record.TableRedriven)); err != nil {
+	if s.anyRedriven, err = m.state.HasPrefix(m.state.Keys.Table(record.TableRedriven)); err != nil {
 		return 0, false, err
 	}
-	prefix := cloneKey(m.keys.IDBucket(b.ID))
+	prefix := state.CloneKey(m.state.Keys.IDBucket(b.ID))
 	s.next = prefix
-	if m.carry.IsAt(&b.Bucket) {
-		s.next = slices.Concat(prefix, m.carry.Next)
+	if m.state.Carry.IsAt(&b.Bucket) {
+		s.next = slices.Concat(prefix, m.state.Carry.Next)
 	}
-	ranges, err := s.rangesToVisit(prefix, !m.carry.IsAt(&b.Bucket), limit)
+	ranges, err := s.rangesToVisit(prefix, !m.state.Carry.IsAt(&b.Bucket), limit)
 	for done = true; done && err == nil && len(ranges) > 0; ranges = ranges[1:] {
 		done, err = s.visitRange(ranges[0], limit)
 	}
@@ -84,10 +85,10 @@ func (m *Machine) carryIDs(b *dedupBucket, limit int) (n int, done bool, err err
 	}
 	switch {
 	case !done:
-		m.carry.Bucket, m.carry.EndMs, m.carry.Next = b.ID, b.EndMs, s.next[len(prefix):]
+		m.state.Carry.Bucket, m.state.Carry.EndMs, m.state.Carry.Next = b.ID, b.EndMs, s.next[len(prefix):]
 		m.storeCarry()
-	case m.carry.EndMs != 0:
-		m.carry = record.IDCarry{Repos: m.carry.Repos}
+	case m.state.Carry.EndMs != 0:
+		m.state.Carry = record.IDCarry{Repos: m.state.Carry.Repos}
 		m.storeCarry()
 	}
 	return s.work, done, nil
@@ -98,9 +99,9 @@ type carryStep struct {
 	m           *Machine
 	endMs       int64 // of the bucket; its packets were accepted earlier
 	anyRedriven bool
-	next        []byte    // the key at which to continue
-	work        int       // repositories that were skipped, and ids that were examined
-	check       waitCheck // of the current repository
+	next        []byte          // the key at which to continue
+	work        int             // repositories that were skipped, and ids that were examined
+	check       state.WaitCheck // of the current repository
 }
 
 // rangesToVisit returns sorted prefixes of keys that cover the bucket's ids of all waiting packets. While
@@ -117,7 +118,7 @@ func (s *carryStep) rangesToVisit(bucket []byte, firstStep bool, limit int) (pre
 		return [][]byte{bucket}, err
 	}
 	for _, name := range names {
-		prefixes = append(prefixes, record.AppendRepo(cloneKey(bucket), name))
+		prefixes = append(prefixes, record.AppendRepo(state.CloneKey(bucket), name))
 	}
 	return prefixes, nil
 }
@@ -130,8 +131,8 @@ func (m *Machine) reposWithPackets(limit int) (names []string, complete bool, er
 		table  byte
 		repoAt int
 	}{{record.TableLease, 3 + 4}, {record.TableReady, 3 + 4 + 1 + 8}} {
-		lower := cloneKey(m.keys.Table(index.table))
-		err = m.scan(lower, storage.PrefixEnd(lower), func(k, _ []byte) bool {
+		lower := state.CloneKey(m.state.Keys.Table(index.table))
+		err = m.state.Scan(lower, storage.PrefixEnd(lower), func(k, _ []byte) bool {
 			name, _, _ := record.SplitRepo(k[min(index.repoAt, len(k)):])
 			names = append(names, string(name))
 			return len(names) <= limit
@@ -144,7 +145,7 @@ func (m *Machine) reposWithPackets(limit int) (names []string, complete bool, er
 	names = slices.Compact(names)
 	missing, _ := m.Retained()
 	for _, name := range names {
-		r, err := m.peekRepo([]byte(name))
+		r, err := m.state.PeekRepo([]byte(name))
 		if err != nil {
 			return nil, false, err
 		}
@@ -180,7 +181,7 @@ func (s *carryStep) visitPage(page []storedID) error {
 		key := page[0].key
 		name, id, ok := record.SplitRepo(key[record.IDHashOffset:])
 		if !ok {
-			return corrupt(key, "dedup id")
+			return state.Corrupt(key, "dedup id")
 		}
 		prefix, n := key[:len(key)-len(id)], 1
 		for n < len(page) && bytes.HasPrefix(page[n].key, prefix) {
@@ -191,7 +192,7 @@ func (s *carryStep) visitPage(page []storedID) error {
 			return err
 		}
 		if s.next = storage.PrefixEnd(prefix); matters {
-			s.next, s.work = append(cloneKey(page[n-1].key), 0), s.work+n
+			s.next, s.work = append(state.CloneKey(page[n-1].key), 0), s.work+n
 			if err := s.moveIDs(page[:n], len(prefix)); err != nil {
 				return err
 			}
@@ -206,24 +207,24 @@ func (s *carryStep) visitPage(page []storedID) error {
 // enterRepo prepares s.check, and reports whether any of the repository's packets in the bucket may wait.
 func (s *carryStep) enterRepo(name []byte) (matters bool, err error) {
 	m := s.m
-	if r := s.check.r; r != nil && r.id == string(name) {
+	if r := s.check.R; r != nil && r.ID == string(name) {
 		return true, nil
 	}
-	if m.namespace(namespace.Of(name)) == nil {
+	if m.state.Namespace(namespace.Of(name)) == nil {
 		return false, nil
 	}
-	r, err := m.peekRepo(name)
+	r, err := m.state.PeekRepo(name)
 	if err != nil || r.RetainedPackets() == 0 && !s.anyRedriven {
 		return false, err
 	}
-	if r, err = m.loadRepo(name); err != nil {
+	if r, err = m.state.LoadRepo(name); err != nil {
 		return false, err
 	}
-	check := waitCheck{m: &m.View, r: r, listed: !s.anyRedriven}
-	if err := check.listRedriven(); err != nil {
+	check := state.WaitCheck{State: &m.state, R: r, Listed: !s.anyRedriven}
+	if err := check.ListRedriven(); err != nil {
 		return false, err
 	}
-	if matters, err = m.mayHaveOlderWaiting(r, s.endMs); matters || len(check.redriven) > 0 {
+	if matters, err = m.mayHaveOlderWaiting(r, s.endMs); matters || len(check.Redriven) > 0 {
 		s.check, matters = check, true
 	}
 	return matters, err
@@ -231,7 +232,7 @@ func (s *carryStep) enterRepo(name []byte) (matters bool, err error) {
 
 // mayHaveOlderWaiting reports whether a packet that was accepted before a log time may wait in a
 // repository.
-func (m *Machine) mayHaveOlderWaiting(r *repo, atMs int64) (bool, error) {
+func (m *Machine) mayHaveOlderWaiting(r *state.Repo, atMs int64) (bool, error) {
 	skipKept := m.keepsBelowCursors(r)
 	for priority := range Priority(Priorities) {
 		if r.Priorities[priority].Count == 0 {
@@ -239,13 +240,13 @@ func (m *Machine) mayHaveOlderWaiting(r *repo, atMs int64) (bool, error) {
 		}
 		after := r.Priorities[priority].First - 1
 		if skipKept {
-			c, err := m.claimsAbove(r, priority, after)
+			c, err := m.state.ClaimsAbove(r, priority, after)
 			if err != nil {
 				return false, err
 			}
-			after = max(after, c.low)
+			after = max(after, c.Low)
 		}
-		if x, err := m.packetAfter(r, nil, priority, after); err != nil || x.Info.Seq != 0 && x.AcceptedMs < atMs {
+		if x, err := m.state.PacketAfter(r, nil, priority, after); err != nil || x.Info.Seq != 0 && x.AcceptedMs < atMs {
 			return true, err
 		}
 	}
@@ -254,19 +255,19 @@ func (m *Machine) mayHaveOlderWaiting(r *repo, atMs int64) (bool, error) {
 
 // keepsBelowCursors reports whether the packets that all cursors have passed are merely kept. That
 // holds if some group takes every packet, and no other can claim one without its cursor.
-func (m *Machine) keepsBelowCursors(r *repo) bool {
-	ns := m.namespaceOf(r)
-	return ns.limits.KeepMs != 0 && !r.HasTakers() && len(ns.selection.walking) == 0 &&
-		slices.ContainsFunc(m.cursorGroupsOf(r), func(g *group) bool { return g.Cfg.Start == StartEarliest })
+func (m *Machine) keepsBelowCursors(r *state.Repo) bool {
+	ns := m.state.NamespaceOf(r)
+	return ns.Limits.KeepMs != 0 && !r.HasTakers() && len(ns.Selection.Walking) == 0 &&
+		slices.ContainsFunc(m.state.CursorGroupsOf(r), func(g *state.Group) bool { return g.Cfg.Start == StartEarliest })
 }
 
 // moveIDs moves those ids of the current repository whose packets wait. Their keys have the id from
 // the offset idAt on.
 func (s *carryStep) moveIDs(list []storedID, idAt int) error {
 	for _, x := range bySequence(list) {
-		waits, err := s.check.waits(x.Seq)
+		waits, err := s.check.Waits(x.Seq)
 		if err == nil && waits {
-			err = s.m.storeWaitingID(s.check.r, x.key[idAt:], x.ID)
+			err = s.m.storeWaitingID(s.check.R, x.key[idAt:], x.ID)
 		}
 		if err != nil {
 			return err

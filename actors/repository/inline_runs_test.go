@@ -98,7 +98,7 @@ func TestDamagedInline(t *testing.T) {
 		}},
 		{"a look for references", func(r *testReplica) error { return r.m.References(func(Ref) error { return nil }) }},
 		{"a group that starts at a time", func(r *testReplica) error {
-			_, err := r.m.cursorBeforeTime(r.m.cached("a"), PriorityNormal, 5)
+			_, err := r.m.state.CursorBeforeTime(r.m.cached("a"), PriorityNormal, 5)
 			return err
 		}},
 	} {
@@ -108,9 +108,9 @@ func TestDamagedInline(t *testing.T) {
 			r.apply(2, entry(5, publishOf("a", packet("x"))))
 			x := *r.m.cached("a")
 			x.Inline.Encoded = x.Inline.Encoded[:len(x.Inline.Encoded)-1]
-			r.state.set(r.m.keys.Repo("a"), x.Append(nil))
+			r.state.set(r.m.state.Keys.Repo("a"), x.Append(nil))
 			r.restart()
-			if _, err := r.m.loadRepo([]byte("a")); err != nil {
+			if _, err := r.m.state.LoadRepo([]byte("a")); err != nil {
 				t.Fatal(err)
 			}
 			var damaged *CorruptError

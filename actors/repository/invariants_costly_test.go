@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -37,8 +38,8 @@ func (c *stateRecount) costlyRecord(table byte, k, v []byte) {
 		return
 	}
 	id := GroupID(binary.BigEndian.Uint32(k))
-	if c.m.group(id) == nil {
-		if c.m.deletedGroup(id) == nil {
+	if c.m.state.Group(id) == nil {
+		if c.m.state.DeletedGroup(id) == nil {
 			c.t.Fatalf("table %x has %x of a removed group", table, k)
 		}
 		return
@@ -75,80 +76,80 @@ func (c *stateRecount) costlyRecord(table byte, k, v []byte) {
 	}
 }
 
-func (c *stateRecount) isInGap(g *group, repo string, priority Priority, seq Seq) bool {
+func (c *stateRecount) isInGap(g *state.Group, repo string, priority Priority, seq Seq) bool {
 	return slices.ContainsFunc(c.recordsOf(g.Cfg.ID, repo).gaps[priority], func(x record.Gap) bool { return x.First <= seq && seq <= x.Last })
 }
 
-// debouncedUntil returns when the debounce of a waiting packet ends, or 0.
-func (c *stateRecount) debouncedUntil(g *group, repo string, seq Seq) int64 {
+// DebouncedUntil returns when the debounce of a waiting packet ends, or 0.
+func (c *stateRecount) debouncedUntil(g *state.Group, repo string, seq Seq) int64 {
 	v, ok := c.recordsOf(g.Cfg.ID, repo).valued[seq]
 	if !ok {
 		return 0
 	}
-	r, l, err := c.m.loadRepoLane(g, []byte(repo))
+	r, l, err := c.m.state.LoadRepoLane(g, []byte(repo))
 	c.must(err)
-	p, _, err := c.m.findPublished(r, seq)
+	p, _, err := c.m.state.FindPublished(r, seq)
 	c.must(err)
-	return testkit.Must(c.m.debouncedUntil(g, r, l, v.Priority, seq, p.AcceptedMs))
+	return testkit.Must(c.m.state.DebouncedUntil(g, r, l, v.Priority, seq, p.AcceptedMs))
 }
 
 // checkGaps checks that the lane's gap count is correct, and that the gaps are above the cursor and do not overlap.
-func (c *stateRecount) checkGaps(g *group, r *repo, l *lane) {
-	for priority, gaps := range c.recordsOf(g.Cfg.ID, r.id).gaps {
-		below, valid := l.Cursors[priority], len(gaps) == int(l.Gaps[priority]) && (len(gaps) == 0 || !l.byKind)
+func (c *stateRecount) checkGaps(g *state.Group, r *state.Repo, l *state.Lane) {
+	for priority, gaps := range c.recordsOf(g.Cfg.ID, r.ID).gaps {
+		below, valid := l.Cursors[priority], len(gaps) == int(l.Gaps[priority]) && (len(gaps) == 0 || !l.ByKind)
 		for _, x := range gaps {
 			below, valid = x.Last, valid && x.First > below && x.Last >= l.GapFloors[priority] && x.Last <= r.Priorities[priority].Last
 		}
 		if !valid {
-			c.t.Fatalf("lane %d %q %d has the gaps %v: %+v", g.Cfg.ID, r.id, priority, gaps, l.Lane)
+			c.t.Fatalf("lane %d %q %d has the gaps %v: %+v", g.Cfg.ID, r.ID, priority, gaps, l.Lane)
 		}
 	}
 }
 
 // checkValues checks that only waiting packets have Valued records, and that each newest or metadata record belongs to such a packet.
-func (c *stateRecount) checkValues(g *group, r *repo, l *lane) {
-	x, oldest := c.recordsOf(g.Cfg.ID, r.id), map[Seq]bool{}
+func (c *stateRecount) checkValues(g *state.Group, r *state.Repo, l *state.Lane) {
+	x, oldest := c.recordsOf(g.Cfg.ID, r.ID), map[Seq]bool{}
 	for seq, v := range x.valued {
-		stored := slices.ContainsFunc(c.items[r.id][v.Priority], func(p record.RunPacket) bool { return p.Seq == seq })
-		if oldest[v.Oldest] = true; !stored || !c.waitsIn(g, r.id, l, v.Priority, seq) || v.Replaces == 0 && v.Oldest != seq {
-			c.t.Fatalf("lane %d %q has the value %+v: %+v", g.Cfg.ID, r.id, v, l.Lane)
+		stored := slices.ContainsFunc(c.items[r.ID][v.Priority], func(p record.RunPacket) bool { return p.Seq == seq })
+		if oldest[v.Oldest] = true; !stored || !c.waitsIn(g, r.ID, l, v.Priority, seq) || v.Replaces == 0 && v.Oldest != seq {
+			c.t.Fatalf("lane %d %q has the value %+v: %+v", g.Cfg.ID, r.ID, v, l.Lane)
 		}
-		mayStay := l.leaseCovers(v.Priority, seq) || !c.m.mayBeSuperseded(l, &v) || len(g.marksFor(r.id)) > 0 || g.Cfg.NewestBy == ""
+		mayStay := l.LeaseCovers(v.Priority, seq) || !c.m.mayBeSuperseded(l, &v) || len(g.MarksFor(r.ID)) > 0 || g.Cfg.NewestBy == ""
 		peer := x.valued[x.newest[v.Hash].Seq]
 		for peer.Seq > seq && !peer.Outdates(&v) && !v.Outdates(&peer) {
 			peer = x.valued[peer.PeerSeq]
 		}
 		if peer.Seq != seq && v.HasValue() && !mayStay {
-			c.t.Fatalf("lane %d %q: packet %d waits, and the newest with its value is %d", g.Cfg.ID, r.id, seq, x.newest[v.Hash].Seq)
+			c.t.Fatalf("lane %d %q: packet %d waits, and the newest with its value is %d", g.Cfg.ID, r.ID, seq, x.newest[v.Hash].Seq)
 		}
 	}
 	for hash, place := range x.newest {
 		if v := x.valued[place.Seq]; v.Hash != hash || v.Priority != place.Priority {
-			c.t.Fatalf("lane %d %q: the newest packet %d has the record %+v", g.Cfg.ID, r.id, place.Seq, v)
+			c.t.Fatalf("lane %d %q: the newest packet %d has the record %+v", g.Cfg.ID, r.ID, place.Seq, v)
 		}
 	}
 	if len(x.valued) != int(l.Valued) || slices.ContainsFunc(x.metadata, func(seq Seq) bool { return !oldest[seq] }) {
-		c.t.Fatalf("lane %d %q counts %d values, and has %+v", g.Cfg.ID, r.id, l.Valued, x)
+		c.t.Fatalf("lane %d %q counts %d values, and has %+v", g.Cfg.ID, r.ID, l.Valued, x)
 	}
 }
 
 // checkOutputs checks that each output has its pages, and will expire.
-func (c *stateRecount) checkOutputs(g *group, r *repo, l *lane) {
-	x := c.recordsOf(g.Cfg.ID, r.id)
+func (c *stateRecount) checkOutputs(g *state.Group, r *state.Repo, l *state.Lane) {
+	x := c.recordsOf(g.Cfg.ID, r.ID)
 	for seq, o := range x.outputs {
-		if x.pages[seq] != o.Size || seq > l.OutputThrough || c.keys[record.TableExpiry][takenTarget(g.Cfg.ID, r.id, seq)] == 0 {
-			c.t.Fatalf("lane %d %q: the output %+v of packet %d has %d bytes: %+v", g.Cfg.ID, r.id, o, seq, x.pages[seq], l.Lane)
+		if x.pages[seq] != o.Size || seq > l.OutputThrough || c.keys[record.TableExpiry][takenTarget(g.Cfg.ID, r.ID, seq)] == 0 {
+			c.t.Fatalf("lane %d %q: the output %+v of packet %d has %d bytes: %+v", g.Cfg.ID, r.ID, o, seq, x.pages[seq], l.Lane)
 		}
 	}
 	for seq := range x.pages {
 		if x.outputs[seq].Run == 0 {
-			c.t.Fatalf("lane %d %q: packet %d has pages, and no output", g.Cfg.ID, r.id, seq)
+			c.t.Fatalf("lane %d %q: packet %d has pages, and no output", g.Cfg.ID, r.ID, seq)
 		}
 	}
 }
 
 // checkAccount compares a group's counts of leases and trials with its lanes.
-func (c *stateRecount) checkAccount(g *group) {
+func (c *stateRecount) checkAccount(g *state.Group) {
 	var leases, trials uint64
 	for name, l := range c.lanes[g.Cfg.ID] {
 		if c.repos[name] == nil || l.Charge != nil && l.Token == 0 {

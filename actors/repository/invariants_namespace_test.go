@@ -6,40 +6,41 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
 // describeNamespaces lists what a Machine has in memory about namespaces, whichever are packed.
 func describeNamespaces(m *Machine) []any {
-	x := &m.overview
-	list := answer(x.packets, x.bytes, x.droppedBytes, append([]int{}, x.byActive...), append([]retentionDue{}, x.retention...), m.deadLetters, append([]namespace.ID{}, x.limited...))
-	for _, ns := range slices.Concat(x.busy, m.droppedNamespaces) {
-		list = append(list, ns.Cfg.ID, ns.active, len(ns.maintained), ns.deletedGroups)
+	x := &m.state.Overview
+	list := answer(x.Packets, x.Bytes, x.DroppedBytes, append([]int{}, x.ByActive...), append([]state.RetentionDue{}, x.Retention...), m.state.DeadLetters, append([]namespace.ID{}, x.Limited...))
+	for _, ns := range slices.Concat(x.Busy, m.state.DroppedNamespaces) {
+		list = append(list, ns.Cfg.ID, ns.Active, len(ns.Maintained), ns.DeletedGroups)
 	}
-	for _, ns := range append(slices.Collect(m.otherNamespaces()), &m.defaultNamespace) {
-		list = append(list, ns.Append(nil), ns.limits)
+	for _, ns := range append(slices.Collect(m.state.OtherNamespaces()), &m.state.DefaultNamespace) {
+		list = append(list, ns.Append(nil), ns.Limits)
 	}
-	for i := range m.sharedBuckets {
-		list = append(list, m.sharedBuckets[i].ID, m.sharedBuckets[i].AppendShared(nil))
+	for i := range m.state.SharedBuckets {
+		list = append(list, m.state.SharedBuckets[i].ID, m.state.SharedBuckets[i].AppendShared(nil))
 	}
 	return list
 }
 
-// isDropped reports whether a repository's namespace is being removed. No record may outlast that.
+// IsDropped reports whether a repository's namespace is being removed. No record may outlast that.
 func (c *stateRecount) isDropped(repo string) bool {
-	ns := c.m.findNamespace(namespace.Of(repo))
+	ns := c.m.state.FindNamespace(namespace.Of(repo))
 	if ns == nil {
 		c.t.Fatalf("%q has a record, but no namespace", repo)
 	}
-	return ns.isDropped()
+	return ns.IsDropped()
 }
 
 // inSharedBucket reports whether a repository's ids and results belong in shared buckets, and then
 // checks that its namespace lists this one.
 func (c *stateRecount) inSharedBucket(repo string, bucket uint32) bool {
 	id := namespace.Of(repo)
-	if ns := c.m.findNamespace(id); id != namespace.Default && (ns == nil || c.m.sharedBucket(bucket) == nil || !slices.Contains(ns.Buckets, bucket)) {
+	if ns := c.m.state.FindNamespace(id); id != namespace.Default && (ns == nil || c.m.state.SharedBucket(bucket) == nil || !slices.Contains(ns.Buckets, bucket)) {
 		c.t.Fatalf("%q has a record in bucket %d, which its namespace does not read", repo, bucket)
 	}
 	return id != namespace.Default
@@ -52,7 +53,7 @@ func (c *stateRecount) namespaceAge(table byte, k, v []byte) {
 	}
 	c.note(record.TableAgeOrder|0x80, indexTarget{name: string(k[:4]), rest: string(k[4:])})
 	id, at := namespace.ID(binary.BigEndian.Uint32(k)), binary.BigEndian.Uint64(k[4:])
-	if ns := c.m.findNamespace(id); ns == nil || ns.OldestMs == 0 || int64(at) < ns.OldestMs {
+	if ns := c.m.state.FindNamespace(id); ns == nil || ns.OldestMs == 0 || int64(at) < ns.OldestMs {
 		c.t.Fatalf("namespace %d has an age record at %d: %+v", id, at, ns)
 	}
 	for d := decode.New(v); d.More(); {
@@ -79,7 +80,7 @@ func (c *stateRecount) checkNamespaces() {
 		x.Bytes += r.Bytes
 		recounted[namespace.Of(name)], packets, size = x, packets+r.RetainedPackets(), size+r.Bytes
 	}
-	for _, ns := range append(slices.Collect(c.m.otherNamespaces()), &c.m.defaultNamespace) {
+	for _, ns := range append(slices.Collect(c.m.state.OtherNamespaces()), &c.m.state.DefaultNamespace) {
 		id := ns.Cfg.ID
 		if want := recounted[id]; want.Retained != ns.Counts.Retained || want.Bytes != ns.Counts.Bytes {
 			c.t.Fatalf("namespace %d has %+v, recounted %+v", id, *ns.Counts, want)
@@ -89,7 +90,7 @@ func (c *stateRecount) checkNamespaces() {
 		}
 	}
 	indexed, held := map[string]uint64{}, map[string]uint64{}
-	for g := range c.m.groupsSetAfter(0) {
+	for g := range c.m.state.GroupsSetAfter(0) {
 		if dead += g.Dead; g.Dead > 0 {
 			held[g.Cfg.Name] += g.Dead
 		}

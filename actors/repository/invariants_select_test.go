@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -13,7 +14,7 @@ import (
 // selectionRecord notes a record of the tables for taken and kept packets.
 func (c *stateRecount) selectionRecord(table byte, k, v []byte) {
 	if table == record.TableKeptAge {
-		oldest, ok := c.m.oldestKeptMs[namespace.ID(binary.BigEndian.Uint32(k))]
+		oldest, ok := c.m.state.OldestKeptMs[namespace.ID(binary.BigEndian.Uint32(k))]
 		if at := int64(binary.BigEndian.Uint64(k[4:])); !ok || at < oldest {
 			c.t.Fatalf("a range is kept since %d, and the Machine looks from %d on", at, oldest)
 		}
@@ -26,13 +27,13 @@ func (c *stateRecount) selectionRecord(table byte, k, v []byte) {
 		return
 	}
 	id, priority, seq := GroupID(binary.BigEndian.Uint32(rest)), Priority(rest[4]), Seq(binary.BigEndian.Uint64(rest[5:]))
-	if c.m.group(id) == nil {
-		if c.m.deletedGroup(id) == nil && !c.isDropped(string(name)) {
+	if c.m.state.Group(id) == nil {
+		if c.m.state.DeletedGroup(id) == nil && !c.isDropped(string(name)) {
 			c.t.Fatalf("%q/%d is taken by the removed group %d", name, seq, id)
 		}
 		return
 	}
-	stored, _, err := c.m.findPublished(testkit.Must(c.m.loadRepo(name)), seq)
+	stored, _, err := c.m.state.FindPublished(testkit.Must(c.m.state.LoadRepo(name)), seq)
 	if c.must(err); !bytes.Equal(v, record.AppendTaken(nil, &stored)) {
 		c.t.Fatalf("%q/%d is taken as %x, and stored as %+v", name, seq, v, stored)
 	}
@@ -45,31 +46,31 @@ func takenTarget(id GroupID, repo string, seq Seq) indexTarget {
 }
 
 // waitsIn reports whether a stored packet waits in a lane.
-func (c *stateRecount) waitsIn(g *group, repo string, l *lane, priority Priority, seq Seq) bool {
+func (c *stateRecount) waitsIn(g *state.Group, repo string, l *state.Lane, priority Priority, seq Seq) bool {
 	if seq <= l.Cursors[priority] || c.isInGap(g, repo, priority, seq) {
 		return false
 	}
-	return !g.byKind() || c.keys[record.TableTaken][takenTarget(g.Cfg.ID, repo, seq)] > 0
+	return !g.ByKind() || c.keys[record.TableTaken][takenTarget(g.Cfg.ID, repo, seq)] > 0
 }
 
 // checkTaken checks a lane's counts of taken packets. It also checks that the repository's Takers include the
 // group if and only if the lane has taken packets or gaps.
-func (c *stateRecount) checkTaken(g *group, r *repo, l *lane) {
+func (c *stateRecount) checkTaken(g *state.Group, r *state.Repo, l *state.Lane) {
 	for priority, n := range l.Taken {
-		if want := c.keys[record.TableTaken|0x80][indexTarget{at: uint64(priority), g: g.Cfg.ID, name: r.id}]; int(n) != want {
-			c.t.Fatalf("lane %d %q counts %d taken packets, and has %d", g.Cfg.ID, r.id, n, want)
+		if want := c.keys[record.TableTaken|0x80][indexTarget{at: uint64(priority), g: g.Cfg.ID, name: r.ID}]; int(n) != want {
+			c.t.Fatalf("lane %d %q counts %d taken packets, and has %d", g.Cfg.ID, r.ID, n, want)
 		}
 	}
-	if listed := r.HasTakers() && slices.Contains(r.Takers.Groups, g.Cfg.ID); listed != (l.byKind && hasAnyWaiting(r, l) || l.Gaps != [Priorities]uint32{}) {
-		c.t.Fatalf("lane %d %q is %+v, and the takers are %+v", g.Cfg.ID, r.id, *l, r.Takers)
+	if listed := r.HasTakers() && slices.Contains(r.Takers.Groups, g.Cfg.ID); listed != (l.ByKind && state.HasAnyWaiting(r, l) || l.Gaps != [Priorities]uint32{}) {
+		c.t.Fatalf("lane %d %q is %+v, and the takers are %+v", g.Cfg.ID, r.ID, *l, r.Takers)
 	}
 }
 
 // checkKept checks that the index by time will delete every record of a kept range.
 func (c *stateRecount) checkKept() {
-	queue := slices.Clone(c.m.keptQueue)
-	if c.m.rebuildKeptQueue(); !slices.Equal(queue, c.m.keptQueue) {
-		c.t.Fatalf("kept packets are queued as %v, want %v", queue, c.m.keptQueue)
+	queue := slices.Clone(c.m.state.KeptQueue)
+	if c.m.rebuildKeptQueue(); !slices.Equal(queue, c.m.state.KeptQueue) {
+		c.t.Fatalf("kept packets are queued as %v, want %v", queue, c.m.state.KeptQueue)
 	}
 	for k := range c.keys[record.TableKept] {
 		if c.keys[record.TableKeptAge][k] == 0 {

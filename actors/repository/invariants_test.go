@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
@@ -14,11 +15,11 @@ type stateRecount struct {
 	t     testing.TB
 	rep   *testReplica
 	m     *Machine
-	repos map[string]*repo
+	repos map[string]*state.Repo
 	items map[string][Priorities][]record.RunPacket // retained, in order
 	// indexes holds the raft index of each packet's entry.
 	indexes map[string]map[Seq]uint64
-	lanes   map[GroupID]map[string]*lane
+	lanes   map[GroupID]map[string]*state.Lane
 	places  map[GroupID]map[string]*[Priorities]int64
 	leases  map[indexTarget]Token
 	dead    map[GroupID]int
@@ -43,24 +44,24 @@ type indexTarget struct {
 func checkState(t testing.TB, rep *testReplica) {
 	t.Helper()
 	c := &stateRecount{
-		t: t, rep: rep, m: rep.m, repos: map[string]*repo{}, items: map[string][Priorities][]record.RunPacket{}, indexes: map[string]map[Seq]uint64{},
-		lanes: map[GroupID]map[string]*lane{}, places: map[GroupID]map[string]*[Priorities]int64{},
+		t: t, rep: rep, m: rep.m, repos: map[string]*state.Repo{}, items: map[string][Priorities][]record.RunPacket{}, indexes: map[string]map[Seq]uint64{},
+		lanes: map[GroupID]map[string]*state.Lane{}, places: map[GroupID]map[string]*[Priorities]int64{},
 		leases: map[indexTarget]Token{}, dead: map[GroupID]int{}, again: map[GroupID]map[string]*[Priorities][]Seq{}, later: map[indexTarget]int64{}, keys: map[byte]map[indexTarget]int{},
 		costly: map[indexTarget]*laneRecords{}, deadBytes: map[namespace.ID]uint64{},
 	}
 	for k, v := range rep.state.all() {
 		if k[2] == record.TableRepo {
 			name, _, _ := record.SplitRepo([]byte(k[3:]))
-			r := &repo{id: string(name)}
+			r := &state.Repo{ID: string(name)}
 			c.must(r.Decode(v))
-			c.repos[r.id] = r
+			c.repos[r.ID] = r
 			if r.Inline.N > maxInlineRuns {
 				t.Fatalf("%d packets in the record of %q", r.Inline.N, name)
 			}
 			c.must(r.Inline.Each(func(lone *record.InlineRun) bool {
 				var x record.Run
 				lone.CopyTo(&x)
-				c.run(r.id, lone.Priority, lone.Seq, x.Append(nil))
+				c.run(r.ID, lone.Priority, lone.Seq, x.Append(nil))
 				return true
 			}))
 			if p := r.Producers.Inline; p != nil {
@@ -81,8 +82,8 @@ func checkState(t testing.TB, rep *testReplica) {
 }
 
 func (c *stateRecount) producer(p *record.Producer) {
-	if p.SeenMs > c.m.logTimeMs || p.SeenMs == 0 {
-		c.t.Fatalf("producer seen at %d, now %d", p.SeenMs, c.m.logTimeMs)
+	if p.SeenMs > c.m.state.LogTimeMs || p.SeenMs == 0 {
+		c.t.Fatalf("producer seen at %d, now %d", p.SeenMs, c.m.state.LogTimeMs)
 	}
 }
 
@@ -125,10 +126,10 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		c.run(repo, Priority(k[0]), Seq(binary.BigEndian.Uint64(k[1:])), v)
 	case record.TableLane:
 		g := group()
-		l := &lane{}
+		l := &state.Lane{}
 		c.must(l.Decode(v))
 		if c.lanes[g] == nil {
-			c.lanes[g] = map[string]*lane{}
+			c.lanes[g] = map[string]*state.Lane{}
 		}
 		c.lanes[g][name()] = l
 	case record.TableReady:
@@ -147,7 +148,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		c.places[g][repo][priority] = at
 	case record.TableLease:
 		d := decode.New(v[1:])
-		if g := group(); c.m.group(g) != nil {
+		if g := group(); c.m.state.Group(g) != nil {
 			c.leases[indexTarget{g: g, name: name()}] = Token(d.Uvarint())
 		}
 	case record.TableDead:
@@ -179,7 +180,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 	case record.TablePayload:
 		c.note(table, indexTarget{rest: string(k)})
 	case record.TableParking:
-		if g := group(); c.m.group(g) != nil { // otherwise it is removed with the group
+		if g := group(); c.m.state.Group(g) != nil { // otherwise it is removed with the group
 			if repo := name(); repo != "" { // otherwise it is an unblock task
 				c.note(table, indexTarget{g: g, name: repo})
 			}
@@ -231,8 +232,8 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		if c.inSharedBucket(name(), b) {
 			break
 		}
-		if n := len(c.m.buckets); n > 2*maxBuckets || n > maxBuckets && !c.m.levelManaged() || n == 0 || b < c.m.buckets[0].ID || b > c.m.buckets[n-1].ID {
-			c.t.Fatalf("bucket %d of %d: %+v", b, n, c.m.buckets)
+		if n := len(c.m.state.Buckets); n > 2*maxBuckets || n > maxBuckets && !c.m.state.LevelManaged() || n == 0 || b < c.m.state.Buckets[0].ID || b > c.m.state.Buckets[n-1].ID {
+			c.t.Fatalf("bucket %d of %d: %+v", b, n, c.m.state.Buckets)
 		}
 	case record.TableSpill:
 		c.note(table, spilled(binary.BigEndian.Uint64(k), binary.BigEndian.Uint32(k[8:]), k[12]))
@@ -241,7 +242,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 
 // refers notes a separate reference to a payload.
 func (c *stateRecount) refers(ref *Ref, of byte, g GroupID, repo string, seq []byte) {
-	k := c.m.keys.Payload(ref, of, g, repo, Seq(binary.BigEndian.Uint64(seq)))
+	k := c.m.state.Keys.Payload(ref, of, g, repo, Seq(binary.BigEndian.Uint64(seq)))
 	c.deadBytes[namespace.Of(repo)] += uint64(ref.Size())
 	c.note(record.TablePayload|0x80, indexTarget{rest: string(k[3:])})
 	c.note(record.TableSpill|0x80, spilled(ref.Index, ref.Offset, record.SpillSingle))
@@ -310,19 +311,19 @@ func (c *stateRecount) checkRepos() {
 // is ready.
 func (c *stateRecount) checkLanes() {
 	leases := 0
-	for g := range c.m.groupsSetAfter(0) {
+	for g := range c.m.state.GroupsSetAfter(0) {
 		c.checkAccount(g)
 		var waiting [Priorities]uint64
 		for name, r := range c.repos {
-			if namespace.Of(name) != g.ns.Cfg.ID {
+			if namespace.Of(name) != g.Namespace.Cfg.ID {
 				continue
 			}
 			l, stored := c.lanes[g.Cfg.ID][name]
 			if !stored {
-				l = &lane{}
-				c.must(c.m.initCursors(g, r, l))
+				l = &state.Lane{}
+				c.must(c.m.state.InitCursors(g, r, l))
 			}
-			l.byKind = g.byKind()
+			l.ByKind = g.ByKind()
 			c.checkTaken(g, r, l)
 			c.checkGaps(g, r, l)
 			c.checkValues(g, r, l)
@@ -354,10 +355,10 @@ func (c *stateRecount) checkLanes() {
 				n, counted, ready := c.waiting(g, name, l, priority)
 				all += n
 				if n > 0 && (may < 0 || ready < may) {
-					may = max(ready, l.backoffEndMs())
+					may = max(ready, l.BackoffEndMs())
 				}
 				waiting[priority] += counted
-				if hasWaiting(r, l, priority) != (n > 0) {
+				if state.HasWaiting(r, l, priority) != (n > 0) {
 					c.t.Fatalf("lane %d %q %v: cursor %d of %d, and %d wait", g.Cfg.ID, name, priority, l.Cursors[priority], r.Priorities[priority].Last, n)
 				}
 			}
@@ -369,8 +370,8 @@ func (c *stateRecount) checkLanes() {
 			}
 			c.checkPlaces(g, name, l, may)
 		}
-		if waiting != c.m.waitingCounts(g) || c.dead[g.Cfg.ID] != int(g.Dead) {
-			c.t.Fatalf("group %d: %v wait and %d are dead, recounted %v and %d", g.Cfg.ID, c.m.waitingCounts(g), g.Dead, waiting, c.dead[g.Cfg.ID])
+		if waiting != c.m.state.WaitingCounts(g) || c.dead[g.Cfg.ID] != int(g.Dead) {
+			c.t.Fatalf("group %d: %v wait and %d are dead, recounted %v and %d", g.Cfg.ID, c.m.state.WaitingCounts(g), g.Dead, waiting, c.dead[g.Cfg.ID])
 		}
 	}
 	if leases != len(c.leases) {
@@ -380,14 +381,14 @@ func (c *stateRecount) checkLanes() {
 
 // waiting returns how many packets wait in a lane at a priority, how many of them the group should
 // have counted by now, and when the head is ready.
-func (c *stateRecount) waiting(of *group, repo string, l *lane, priority Priority) (n, counted uint64, ready int64) {
+func (c *stateRecount) waiting(of *state.Group, repo string, l *state.Lane, priority Priority) (n, counted uint64, ready int64) {
 	g, first := of.Cfg.ID, Seq(0)
 	for i := range c.items[repo][priority] {
 		if it := &c.items[repo][priority][i]; c.waitsIn(of, repo, l, priority, it.Seq) {
 			if n++; n == 1 {
 				first, ready = it.Seq, max(it.DeliverAtMs, c.debouncedUntil(of, repo, it.Seq))
 			}
-			if of.hasCounted(repo, priority, it.Seq, c.indexes[repo][it.Seq]) {
+			if of.HasCounted(repo, priority, it.Seq, c.indexes[repo][it.Seq]) {
 				counted++
 			}
 		}
@@ -413,7 +414,7 @@ func (c *stateRecount) waiting(of *group, repo string, l *lane, priority Priorit
 
 // checkPlaces checks a lane's ready index records. may is when the lane is ready, or negative if
 // nothing waits.
-func (c *stateRecount) checkPlaces(g *group, name string, l *lane, may int64) {
+func (c *stateRecount) checkPlaces(g *state.Group, name string, l *state.Lane, may int64) {
 	first := int64(0)
 	for _, at := range l.ReadyIndexMs {
 		if at != 0 && (first == 0 || at < first) {
@@ -421,14 +422,14 @@ func (c *stateRecount) checkPlaces(g *group, name string, l *lane, may int64) {
 		}
 	}
 	switch {
-	case may < 0 || l.Token != 0 || l.isHalted():
+	case may < 0 || l.Token != 0 || l.IsHalted():
 		if first != 0 {
 			c.t.Fatalf("lane %d %q can't run, and is in the index: %+v", g.Cfg.ID, name, *l)
 		}
-	case len(g.marksFor(name)) > 0: // the walk will index it
-	case first == 0 && g.isIndexed(name):
+	case len(g.MarksFor(name)) > 0: // the walk will index it
+	case first == 0 && g.IsIndexed(name):
 		c.t.Fatalf("lane %d %q waits for ever: %+v", g.Cfg.ID, name, *l)
-	case first > max(may, c.m.logTimeMs) && g.isIndexed(name):
+	case first > max(may, c.m.state.LogTimeMs) && g.IsIndexed(name):
 		c.t.Fatalf("lane %d %q may run at %d, and is indexed at %d", g.Cfg.ID, name, may, first)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
@@ -19,19 +20,9 @@ import (
 // learns that the packet was settled. The time is that of the settlement, so a change of Limits.KeepMs
 // applies to all kept packets at once.
 
-const (
-	// maxKeptPerRange limits the sequences of a range. It bounds the work for one record, and the search
-	// for a packet's range.
-	maxKeptPerRange = 64
-	// heldRecheckMs is the time after which packets that a seek holds are examined again.
-	heldRecheckMs = second
-	// keptAgePrefix is the length of a key of the index up to its time.
-	keptAgePrefix = 3 + 4
-)
-
 // extendKept adds a packet to a range. If it does not fit, the range is stored, and begins anew.
-func (m *Machine) extendKept(r *repo, x *record.KeptRange, seq Seq, adjacent bool) {
-	if !adjacent || seq-x.First >= maxKeptPerRange {
+func (m *Machine) extendKept(r *state.Repo, x *record.KeptRange, seq Seq, adjacent bool) {
+	if !adjacent || seq-x.First >= state.MaxKeptPerRange {
 		m.keep(r, x)
 	}
 	if x.Packets == 0 {
@@ -41,13 +32,13 @@ func (m *Machine) extendKept(r *repo, x *record.KeptRange, seq Seq, adjacent boo
 }
 
 // keep stores a range unless it is empty, and empties it.
-func (m *Machine) keep(r *repo, x *record.KeptRange) {
+func (m *Machine) keep(r *state.Repo, x *record.KeptRange) {
 	if x.Packets == 0 {
 		return
 	}
 	x.Packets = 0
-	m.eff.set(m.keys.Kept(x), nil)
-	m.indexKept(x, m.logTimeMs)
+	m.eff.set(m.state.Keys.Kept(x), nil)
+	m.indexKept(x, m.state.LogTimeMs)
 	if t := r.Takers; t != nil && t.Searched[x.Priority] >= x.First {
 		t.Searched[x.Priority] = x.First - 1
 		m.touchRepo(r)
@@ -56,34 +47,34 @@ func (m *Machine) keep(r *repo, x *record.KeptRange) {
 
 func (m *Machine) indexKept(x *record.KeptRange, at int64) {
 	id := namespace.Of(x.Repo)
-	m.eff.set(m.keys.KeptSince(x, at), nil)
-	if oldest, ok := m.oldestKeptMs[id]; !ok || at < oldest {
-		m.oldestKeptMs[id] = at
+	m.eff.set(m.state.Keys.KeptSince(x, at), nil)
+	if oldest, ok := m.state.OldestKeptMs[id]; !ok || at < oldest {
+		m.state.OldestKeptMs[id] = at
 		m.queueKept(id)
 	}
 }
 
 // loadOldestKept finds the namespaces with kept packets, with one seek for each.
 func (m *Machine) loadOldestKept() error {
-	m.oldestKeptMs = map[namespace.ID]int64{}
+	m.state.OldestKeptMs = map[namespace.ID]int64{}
 	defer m.rebuildKeptQueue()
-	for lower, upper := cloneKey(m.keys.Table(record.TableKeptAge)), cloneKey(m.keys.Table(record.TableKeptAge+1)); ; {
+	for lower, upper := state.CloneKey(m.state.Keys.Table(record.TableKeptAge)), state.CloneKey(m.state.Keys.Table(record.TableKeptAge+1)); ; {
 		keys, err := m.listKeptKeys(lower, upper, 1)
 		if err != nil || len(keys) == 0 {
 			return err
 		}
-		m.oldestKeptMs[namespace.ID(binary.BigEndian.Uint32(keys[0][3:]))] = keptAt(keys[0])
-		lower = storage.PrefixEnd(keys[0][:keptAgePrefix])
+		m.state.OldestKeptMs[namespace.ID(binary.BigEndian.Uint32(keys[0][3:]))] = keptAt(keys[0])
+		lower = storage.PrefixEnd(keys[0][:state.KeptAgePrefix])
 	}
 }
 
-func keptAt(key []byte) int64 { return int64(binary.BigEndian.Uint64(key[keptAgePrefix:])) }
+func keptAt(key []byte) int64 { return int64(binary.BigEndian.Uint64(key[state.KeptAgePrefix:])) }
 
 // listKeptKeys returns at most limit keys of the index by time, but at least one if there is any.
 func (m *Machine) listKeptKeys(lower, upper []byte, limit int) (keys [][]byte, err error) {
-	err = scanChecked(m.scan, lower, upper, func(k, _ []byte) (bool, error) {
-		if len(k) < keptAgePrefix+8 {
-			return false, corrupt(k, "index of kept packets")
+	err = state.ScanChecked(m.state.Scan, lower, upper, func(k, _ []byte) (bool, error) {
+		if len(k) < state.KeptAgePrefix+8 {
+			return false, state.Corrupt(k, "index of kept packets")
 		}
 		keys = append(keys, bytes.Clone(k))
 		return len(keys) < limit, nil
@@ -103,29 +94,29 @@ func (m *Machine) applyDropKept(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode deletion of kept packets: %w", d.Err())
 	}
-	return m.dropKept(id, m.logTimeMs-m.keepMs(id), math.MaxUint64, limit)
+	return m.dropKept(id, m.state.LogTimeMs-m.keepMs(id), math.MaxUint64, limit)
 }
 
 // dropKept deletes a namespace's packets with a settlement time <= until, oldest first. It stops when it has
 // freed the requested bytes or reached the work limit.
 func (m *Machine) dropKept(id namespace.ID, until int64, wanted uint64, limit int) error {
-	oldest, ok := m.oldestKeptMs[id]
+	oldest, ok := m.state.OldestKeptMs[id]
 	if !ok || oldest > until {
 		return nil
 	}
-	lower := cloneKey(m.keys.KeptAge(id, oldest))
-	keys, err := m.listKeptKeys(lower, cloneKey(m.keys.KeptAge(id, until+1)), limit)
+	lower := state.CloneKey(m.state.Keys.KeptAge(id, oldest))
+	keys, err := m.listKeptKeys(lower, state.CloneKey(m.state.Keys.KeptAge(id, until+1)), limit)
 	if err == nil {
-		d := keptDrop{m: m, ns: m.namespace(id), wanted: wanted}
+		d := keptDrop{m: m, ns: m.state.Namespace(id), wanted: wanted}
 		err = d.dropRanges(keys, until, limit)
 	}
 	if err != nil {
 		return err
 	}
-	if keys, err = m.listKeptKeys(lower, cloneKey(m.keys.KeptAge(id, math.MaxInt64)), 1); len(keys) > 0 {
-		m.oldestKeptMs[id] = keptAt(keys[0])
+	if keys, err = m.listKeptKeys(lower, state.CloneKey(m.state.Keys.KeptAge(id, math.MaxInt64)), 1); len(keys) > 0 {
+		m.state.OldestKeptMs[id] = keptAt(keys[0])
 	} else {
-		delete(m.oldestKeptMs, id)
+		delete(m.state.OldestKeptMs, id)
 	}
 	m.queueKept(id)
 	return err
@@ -136,8 +127,8 @@ func (m *Machine) dropKept(id namespace.ID, until int64, wanted uint64, limit in
 type keptDrop struct {
 	dropBatch
 	m      *Machine
-	ns     *namespaceState // nil: the namespace's removal deletes the packets
-	index  uint64          // of the entry that published the collected packets
+	ns     *state.Namespace // nil: the namespace's removal deletes the packets
+	index  uint64           // of the entry that published the collected packets
 	work   int
 	wanted uint64 // bytes that remain to be freed
 }
@@ -147,9 +138,9 @@ type keptDrop struct {
 func (d *keptDrop) dropRanges(keys [][]byte, until int64, limit int) error {
 	m := d.m
 	for i := 0; i < len(keys) && d.work < limit && d.wanted > 0; i++ {
-		x, ok := record.DecodeKeptRange(keys[i][keptAgePrefix+8:])
+		x, ok := record.DecodeKeptRange(keys[i][state.KeptAgePrefix+8:])
 		if !ok {
-			return corrupt(keys[i], "index of kept packets")
+			return state.Corrupt(keys[i], "index of kept packets")
 		}
 		switch held, err := d.addRange(&x); {
 		case err != nil:
@@ -157,10 +148,10 @@ func (d *keptDrop) dropRanges(keys [][]byte, until int64, limit int) error {
 		case d.wanted == 0: // enough bytes are freed; keep the range, because it may have more packets
 		case held:
 			m.eff.delete(keys[i])
-			m.indexKept(&x, until+heldRecheckMs)
+			m.indexKept(&x, until+state.HeldRecheckMs)
 		default:
 			m.eff.delete(keys[i])
-			m.eff.delete(m.keys.Kept(&x))
+			m.eff.delete(m.state.Keys.Kept(&x))
 		}
 	}
 	err := d.flush()
@@ -175,22 +166,22 @@ func (d *keptDrop) addRange(x *record.KeptRange) (held bool, err error) {
 	if d.work++; d.ns == nil {
 		return false, nil
 	}
-	r, err := m.loadRepo([]byte(x.Repo))
+	r, err := m.state.LoadRepo([]byte(x.Repo))
 	if err != nil {
 		return false, err
 	}
-	list, err := m.listStored(r, x.Priority, x.First-1, x.Last, maxKeptPerRange)
+	list, err := m.state.ListStored(r, x.Priority, x.First-1, x.Last, state.MaxKeptPerRange)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
 	d.work += len(list) - 1
-	c, err := m.claimsAbove(r, x.Priority, x.First-1)
+	c, err := m.state.ClaimsAbove(r, x.Priority, x.First-1)
 	if err != nil {
 		return false, err
 	}
-	heldMs := d.ns.heldFromMs(r)
+	heldMs := d.ns.HeldFromMs(r)
 	for i := 0; i < len(list) && d.wanted > 0; i++ {
-		switch claimed, err := c.has(list[i].Info.Seq); {
+		switch claimed, err := c.Has(list[i].Info.Seq); {
 		case err != nil:
 			return false, err
 		case claimed:
@@ -205,7 +196,7 @@ func (d *keptDrop) addRange(x *record.KeptRange) (held bool, err error) {
 	return held, nil
 }
 
-func (d *keptDrop) addPacket(r *repo, priority Priority, x *record.Packet) (err error) {
+func (d *keptDrop) addPacket(r *state.Repo, priority Priority, x *record.Packet) (err error) {
 	if r != d.r || priority != d.priority || x.Ref.Index != d.index {
 		err = d.flush()
 	}
@@ -223,7 +214,7 @@ func (d *keptDrop) flush() error {
 	before, bytes := d.m.rewrittenPackets, d.r.Bytes
 	err := d.m.deleteUnclaimed(d.r, d.priority, slices.Compact(d.seqs))
 	d.m.subtractSpare(d.ns, bytes-d.r.Bytes)
-	d.work, d.seqs = d.work+(d.m.rewrittenPackets-before)/packetsPerRecord, d.seqs[:0]
+	d.work, d.seqs = d.work+(d.m.rewrittenPackets-before)/state.PacketsPerRecord, d.seqs[:0]
 	return err
 }
 
@@ -233,21 +224,21 @@ func (m *Machine) keepMs(id namespace.ID) int64 {
 	return int64(min(limits.KeepMs, limits.RetentionMs))
 }
 
-// queueKept updates View.keptQueue after a change to a namespace's limits or oldest kept packet.
+// queueKept updates state.Partition.KeptQueue after a change to a namespace's limits or oldest kept packet.
 func (m *Machine) queueKept(id namespace.ID) {
-	m.keptQueue = slices.DeleteFunc(m.keptQueue, func(x retentionDue) bool { return x.id == id })
-	if oldest, ok := m.oldestKeptMs[id]; ok {
-		x := retentionDue{oldest + m.keepMs(id), id}
-		at, _ := slices.BinarySearchFunc(m.keptQueue, x, compareDue)
-		m.keptQueue = slices.Insert(m.keptQueue, at, x)
+	m.state.KeptQueue = slices.DeleteFunc(m.state.KeptQueue, func(x state.RetentionDue) bool { return x.ID == id })
+	if oldest, ok := m.state.OldestKeptMs[id]; ok {
+		x := state.RetentionDue{AtMs: oldest + m.keepMs(id), ID: id}
+		at, _ := slices.BinarySearchFunc(m.state.KeptQueue, x, compareDue)
+		m.state.KeptQueue = slices.Insert(m.state.KeptQueue, at, x)
 	}
 }
 
 // rebuildKeptQueue is queueKept for all namespaces.
 func (m *Machine) rebuildKeptQueue() {
-	m.keptQueue = m.keptQueue[:0]
-	for id, oldest := range m.oldestKeptMs {
-		m.keptQueue = append(m.keptQueue, retentionDue{oldest + m.keepMs(id), id})
+	m.state.KeptQueue = m.state.KeptQueue[:0]
+	for id, oldest := range m.state.OldestKeptMs {
+		m.state.KeptQueue = append(m.state.KeptQueue, state.RetentionDue{AtMs: oldest + m.keepMs(id), ID: id})
 	}
-	slices.SortFunc(m.keptQueue, compareDue)
+	slices.SortFunc(m.state.KeptQueue, compareDue)
 }

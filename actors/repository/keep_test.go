@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -115,7 +116,7 @@ func TestNothingIsEvictedInVain(t *testing.T) {
 
 // The search steps over a limited number of waiting packets per entry, and over each only once.
 func TestEvictionContinuesItsSearch(t *testing.T) {
-	const waiting = evictionsPerEntry + 100
+	const waiting = state.EvictionsPerEntry + 100
 	c := newCluster(t)
 	c.do(together(selectionSettings(backlogOf(waiting+1, 1<<30), ofKinds("a")), keepFor(1, hour)))
 	c.publishKinds("r", append(slices.Repeat([]string{"a"}, waiting), "b")...)
@@ -167,11 +168,11 @@ func TestTickDoesNotVisitTheNamespacesWithKeptPackets(t *testing.T) {
 	c.replicas[1].restart()
 	next := func(afterMs int64) namespace.ID {
 		t.Helper()
-		id, _ := c.replicas[1].m.keptDue(c.now + afterMs)
+		id, _ := c.replicas[1].m.state.KeptDue(c.now + afterMs)
 		testkit.Equal(t, "the other replica", c.dueIn(afterMs).KeptIn, id)
 		return id
 	}
-	testkit.Equal(t, "allocations", testing.AllocsPerRun(1, func() { c.replicas[1].m.keptDue(c.now) }), 0)
+	testkit.Equal(t, "allocations", testing.AllocsPerRun(1, func() { c.replicas[1].m.state.KeptDue(c.now) }), 0)
 	testkit.Equal(t, "due", []namespace.ID{next(n*hour - second), next(n * hour)}, []namespace.ID{0, n})
 	c.do(setNamespaceOf(3, 2, Limits{KeepMs: 2 * hour}))
 	testkit.Equal(t, "after a change of keep", next(2*hour), 3)

@@ -54,7 +54,7 @@ func TestNamesInTheAPI(t *testing.T) {
 		"[skip block park policy(3)]":                                   {OrderSkip, OrderBlock, OrderPark, OrderPolicy(3)},
 		"[earliest latest time start(3)]":                               {StartEarliest, StartLatest, StartTime, Start(3)},
 		"[least-loaded round-robin random weighted sticky strategy(5)]": {LeastLoaded, RoundRobin, Random, Weighted, Sticky, Strategy(5)},
-		"[damaged record 00ff: lease]":                                  {&CorruptError{[]byte{0, 255}, "lease"}},
+		"[damaged record 00ff: lease]":                                  {&CorruptError{Key: []byte{0, 255}, What: "lease"}},
 	} {
 		testkit.Equal(t, "names", fmt.Sprint(values), want)
 	}

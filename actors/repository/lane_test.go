@@ -3,6 +3,8 @@ package repository
 import (
 	"fmt"
 	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // prioritized returns a packet with the given priority.
@@ -170,7 +172,7 @@ func TestUnchargedWantsLevelUncharged(t *testing.T) {
 	data := entry(1, func(e *EntryBuilder) {
 		e.AddSettle(&Settle{Group: 1, Repo: []byte("a"), Token: 1, Kind: SettleRetry, Failed: 1, Uncharged: true})
 	})
-	r.m.cfg.FeatureLevel = LevelCorrected
+	r.m.state.Cfg.FeatureLevel = LevelCorrected
 	if err := r.m.Apply(1, 1, data, &r.eff); err == nil || r.m.AllowsUncharged() {
 		t.Errorf("applied at level %d: %v", LevelCorrected, err)
 	}
@@ -278,7 +280,7 @@ func TestLatestCostsNothing(t *testing.T) {
 // A new repository's first packets are published, granted and settled without a state read. So are
 // those of a repository that is loaded from the record cache.
 func TestNewLaneReadsNothing(t *testing.T) {
-	r := newReplica(t, Options{CachedRepositories: 2, RecordCacheBytes: shardBytes})
+	r := newReplica(t, Options{CachedRepositories: 2, RecordCacheBytes: state.ShardBytes})
 	r.apply(1, entry(5, settings(nil, nil)))
 	r.apply(2, entry(5, func(e *EntryBuilder) { e.AddBackfill(1, 1) }))
 	index := uint64(2)

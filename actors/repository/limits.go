@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/storage"
 )
@@ -16,15 +17,15 @@ import (
 // the partitions never compare their clocks (ADR 0041).
 
 // openAccount makes sure that the group has an account. Call it before loading a lane.
-func (m *Machine) openAccount(g *group) error {
+func (m *Machine) openAccount(g *state.Group) error {
 	if g.Account != nil {
 		return nil
 	}
 	if err := m.storeTouched(); err != nil { // the scan must see the leases that this entry has granted
 		return err
 	}
-	prefix := m.keys.GroupPrefix(record.TableLease, g.Cfg.ID)
-	leases, err := m.listKeys(prefix, storage.PrefixEnd(prefix), math.MaxInt)
+	prefix := m.state.Keys.GroupPrefix(record.TableLease, g.Cfg.ID)
+	leases, err := m.state.ListKeys(prefix, storage.PrefixEnd(prefix), math.MaxInt)
 	g.Account = &record.Account{Leases: uint64(len(leases))}
 	m.endResumedHold(g)
 	m.touchGroup(g)
@@ -32,8 +33,8 @@ func (m *Machine) openAccount(g *group) error {
 }
 
 // limitLease caps a grant's number of packets according to the group's limits. The result is at least 1.
-func (m *Machine) limitLease(g *group, maxItems int) int {
-	a := g.allowance(m.logTimeMs)
+func (m *Machine) limitLease(g *state.Group, maxItems int) int {
+	a := g.Allowance(m.state.LogTimeMs)
 	if a.OnePerLease {
 		return 1
 	}
@@ -41,8 +42,8 @@ func (m *Machine) limitLease(g *group, maxItems int) int {
 }
 
 // chargeLease charges m.picked to the group's account and returns OK, or returns why the lane is not granted.
-func (m *Machine) chargeLease(g *group, r *repo, l *lane, priority Priority, q *grantRequest) (Code, error) {
-	a, charge := g.allowance(m.logTimeMs), &record.Charge{}
+func (m *Machine) chargeLease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, q *grantRequest) (Code, error) {
+	a, charge := g.Allowance(m.state.LogTimeMs), &record.Charge{}
 	if g.Cfg.Budget != 0 {
 		switch charge.Cost = max(q.cost, 1); {
 		case q.costOf == 0:
@@ -71,27 +72,27 @@ func (m *Machine) chargeLease(g *group, r *repo, l *lane, priority Priority, q *
 	return OK, nil
 }
 
-func (m *Machine) chargeNow(g *group, l *lane, charge record.Charge) {
-	charge.AtMs = m.logTimeMs
-	g.Account.Packets.Charge(g.ratePeriod(), charge.AtMs, charge.Packets)
-	g.Account.Cost.Charge(g.budgetPeriod(), charge.AtMs, charge.Cost)
-	l.Charge, l.dirty = &charge, true
+func (m *Machine) chargeNow(g *state.Group, l *state.Lane, charge record.Charge) {
+	charge.AtMs = m.state.LogTimeMs
+	g.Account.Packets.Charge(g.RatePeriod(), charge.AtMs, charge.Packets)
+	g.Account.Cost.Charge(g.BudgetPeriod(), charge.AtMs, charge.Cost)
+	l.Charge, l.Dirty = &charge, true
 }
 
 // endTooCostly turns a lane's head into a dead letter, because its cost exceeds the group's whole budget.
-func (m *Machine) endTooCostly(g *group, r *repo, l *lane, priority Priority, cost uint64) error {
-	head, err := m.nextWaiting(g, r, l, priority, l.Cursors[priority])
+func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cost uint64) error {
+	head, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])
 	if err != nil {
 		return err
 	}
 	attempts := l.Heads[priority].ForPacket(head.Info.Seq)
 	attempts.Failures = attempts.Failures.Add(Failure{
-		AtMs: m.logTimeMs, Error: fmt.Sprintf("the packet costs %d, more than the group's whole budget of %d: raise the budget and redrive it, or send it in parts", cost, g.Cfg.Budget),
+		AtMs: m.state.LogTimeMs, Error: fmt.Sprintf("the packet costs %d, more than the group's whole budget of %d: raise the budget and redrive it, or send it in parts", cost, g.Cfg.Budget),
 	})
 	if err := m.addDeadLetter(g, r, priority, &head, ReasonBudget, &attempts); err != nil {
 		return err
 	}
-	if m.levelCombined() { // skip the order policy, which applies only to packets that failed in a worker
+	if m.state.LevelCombined() { // skip the order policy, which applies only to packets that failed in a worker
 		return m.advanceCursor(g, r, l, priority, head.Info.Seq)
 	}
 	l.LeasePriority = priority // the priority that the order policy acts on
@@ -100,7 +101,7 @@ func (m *Machine) endTooCostly(g *group, r *repo, l *lane, priority Priority, co
 
 // dischargeLease updates the group's account when a lease ends. It frees the lease's slot and trial, refunds
 // unstarted packets, corrects the cost, and starts a hold if the settlement requests a hold.
-func (m *Machine) dischargeLease(g *group, l *lane, s *Settle) {
+func (m *Machine) dischargeLease(g *state.Group, l *state.Lane, s *Settle) {
 	a, charge := g.Account, l.Charge
 	a.Leases -= min(a.Leases, 1)
 	l.Charge = nil
@@ -112,15 +113,15 @@ func (m *Machine) dischargeLease(g *group, l *lane, s *Settle) {
 		}
 	}
 	if charge != nil && s.Unstarted != 0 {
-		a.Packets.Refund(g.ratePeriod(), charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
+		a.Packets.Refund(g.RatePeriod(), charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
 		if s.Cost == nil { // refund the whole cost, because a lease with a cost has only one packet
-			a.Cost.Refund(g.budgetPeriod(), charge.AtMs, charge.Cost)
+			a.Cost.Refund(g.BudgetPeriod(), charge.AtMs, charge.Cost)
 		}
 	}
 	if charge != nil && charge.Cost != 0 && s.Cost != nil {
 		cost := uint64(*s.Cost)
-		a.Cost.Refund(g.budgetPeriod(), charge.AtMs, charge.Cost-min(cost, charge.Cost))
-		a.Cost.Charge(g.budgetPeriod(), m.logTimeMs, cost-min(cost, charge.Cost))
+		a.Cost.Refund(g.BudgetPeriod(), charge.AtMs, charge.Cost-min(cost, charge.Cost))
+		a.Cost.Charge(g.BudgetPeriod(), m.state.LogTimeMs, cost-min(cost, charge.Cost))
 	}
 	if s.HoldGroup {
 		m.startHold(g, s.RetryAfterMs)
@@ -135,7 +136,7 @@ func (e *EntryBuilder) AddRecharge(g GroupID, repo []byte, token Token) {
 
 func (m *Machine) applyRecharge(body []byte) error {
 	d := decode.New(body)
-	g, token, name := m.group(GroupID(d.Uvarint())), Token(d.Uvarint()), d.Bytes()
+	g, token, name := m.state.Group(GroupID(d.Uvarint())), Token(d.Uvarint()), d.Bytes()
 	if d.Err() != nil {
 		return fmt.Errorf("decode recharge: %w", d.Err())
 	}
@@ -144,8 +145,8 @@ func (m *Machine) applyRecharge(body []byte) error {
 		return err
 	}
 	charge := *l.Charge
-	g.Account.Packets.Refund(g.ratePeriod(), charge.AtMs, charge.Packets)
-	g.Account.Cost.Refund(g.budgetPeriod(), charge.AtMs, charge.Cost)
+	g.Account.Packets.Refund(g.RatePeriod(), charge.AtMs, charge.Packets)
+	g.Account.Cost.Refund(g.BudgetPeriod(), charge.AtMs, charge.Cost)
 	m.chargeNow(g, l, charge)
 	m.touchGroup(g)
 	m.touchLane(g, r, l)
@@ -153,11 +154,11 @@ func (m *Machine) applyRecharge(body []byte) error {
 }
 
 // loadLeasedLane returns the lane if its open lease has the given token, and nil otherwise. g may be nil.
-func (m *Machine) loadLeasedLane(g *group, name []byte, token Token) (*repo, *lane, error) {
-	if g == nil || token == 0 || !m.levelCostly() || !g.takesRepo(string(name)) {
+func (m *Machine) loadLeasedLane(g *state.Group, name []byte, token Token) (*state.Repo, *state.Lane, error) {
+	if g == nil || token == 0 || !m.state.LevelCostly() || !g.TakesRepo(string(name)) {
 		return nil, nil, nil
 	}
-	r, l, err := m.loadRepoLane(g, name)
+	r, l, err := m.state.LoadRepoLane(g, name)
 	if err != nil || l.Token != token {
 		return nil, nil, err
 	}

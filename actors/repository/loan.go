@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 )
 
@@ -39,14 +40,14 @@ func (m *Machine) applyLend(body []byte) error {
 	if g == nil {
 		return err
 	}
-	before, err := m.Lender(x.Group, x.Partition, m.logTimeMs)
+	before, err := m.Lender(x.Group, x.Partition, m.state.LogTimeMs)
 	if err != nil {
 		return err
 	}
-	b := record.Borrower{Loan: before.Loan, UsedMs: m.logTimeMs}
+	b := record.Borrower{Loan: before.Loan, UsedMs: m.state.LogTimeMs}
 	b.Merge(x.Loan)
 	m.storeBorrower(&x, &b)
-	merged, err := m.Lender(x.Group, x.Partition, m.logTimeMs)
+	merged, err := m.Lender(x.Group, x.Partition, m.state.LogTimeMs)
 	for r, share := range b.Share() {
 		lent := min(max(x.Want[r], share)-share, merged.Free[r])
 		if b.Lent[r] += lent; x.Used[r] > share+lent {
@@ -59,7 +60,7 @@ func (m *Machine) applyLend(body []byte) error {
 
 func (m *Machine) storeBorrower(x *Lend, b *record.Borrower) {
 	m.vbuf = b.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Borrower(x.Group, x.Partition), m.vbuf)
+	m.eff.set(m.state.Keys.Borrower(x.Group, x.Partition), m.vbuf)
 }
 
 // Borrow is the home's answer to a partition, or a hold from another partition.
@@ -89,7 +90,7 @@ func (m *Machine) applyBorrow(body []byte) error {
 	if g == nil {
 		return err
 	}
-	a := g.allowance(m.logTimeMs)
+	a := g.Allowance(m.state.LogTimeMs)
 	for r, share := range a.Share {
 		spare := share - min(share, a.Used[r])
 		g.Account.Loan.Returned[r] += spare - min(spare, x.Keep[r])
@@ -98,9 +99,9 @@ func (m *Machine) applyBorrow(body []byte) error {
 }
 
 // mergeIntoAccount returns the group after merging a loan into its account, or nil if the command has no effect.
-func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*group, error) {
-	g := m.group(id)
-	if g == nil || !m.levelCostly() {
+func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*state.Group, error) {
+	g := m.state.Group(id)
+	if g == nil || !m.state.LevelCostly() {
 		return nil, nil
 	}
 	if err := m.openAccount(g); err != nil {
@@ -110,3 +111,6 @@ func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*group, error) {
 	m.touchGroup(g)
 	return g, nil
 }
+
+// HomeOf returns the partition that lends a group's limits to all partitions, itself included.
+func HomeOf(g GroupID, partitions int) PartitionID { return PartitionID(int(g) % partitions) }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/actors/repository/internal/view"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -28,6 +30,7 @@ type Options struct {
 // not safe for concurrent use, and has no goroutine and no clock.
 type Machine struct {
 	View
+	state state.Partition // not embedded, because callers must not reach it
 
 	lastWorker         *Worker  // of the last grant
 	repoCacheThrashing bool     // the last publish command loaded several repositories into a full cache
@@ -39,8 +42,8 @@ type Machine struct {
 	statsDirty        bool
 	removedGroups     []GroupID // groups whose removal this entry has completed
 	touched           []touchedRecord
-	touchedGroups     []*group
-	touchedNamespaces []*namespaceState
+	touchedGroups     []*state.Group
+	touchedNamespaces []*state.Namespace
 	removedNamespaces []namespace.ID // like removedGroups
 	publishGroups     publishGroups
 	settled           settledRange
@@ -58,14 +61,14 @@ type Machine struct {
 	advanced  []advancedProducer
 	picked    []GrantedPacket
 	arrivals  []arrival
-	sweepRuns runCache // for the sweep's iteration, which encloses others
+	sweepRuns state.RunCache // for the sweep's iteration, which encloses others
 	vbuf      []byte
 }
 
 // writeTo directs the Machine's writes to eff, and makes them visible to the Machine's reads. Pass nil to stop writing.
 func (m *Machine) writeTo(eff *Effects) {
-	if m.eff, m.pending = eff, nil; eff != nil {
-		m.pending = &eff.overlay
+	if m.eff, m.state.Pending = eff, nil; eff != nil {
+		m.state.Pending = &eff.overlay
 	}
 }
 
@@ -80,21 +83,22 @@ func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
 	if opt.FilterBytes <= 0 {
 		opt.FilterBytes = 64 << 20
 	}
-	m := &Machine{View: View{
-		keys: record.Keys{Partition: p}, state: r, cfg: DefaultConfig(), fences: map[string]record.Fence{}, maxFilterBytes: opt.FilterBytes,
-		repos: newRepoCache(opt.CachedRepositories, 512*opt.CachedRepositories, opt.RecordCacheBytes),
+	m := &Machine{state: state.Partition{
+		Keys: record.Keys{Partition: p}, Reader: r, Cfg: DefaultConfig(), Fences: map[string]record.Fence{}, MaxFilterBytes: opt.FilterBytes,
+		Repos: state.NewRepoCache(opt.CachedRepositories, 512*opt.CachedRepositories, opt.RecordCacheBytes),
 	}}
-	m.foundStart = m.keepStart
-	m.defaultNamespace.Counts = &m.stats.PacketCounts
-	m.namespaces = namespaceCache{expanded: map[namespace.ID]*namespaceState{}, maxQueued: cmp.Or(max(opt.ExpandedNamespaces, 0), 512)}
-	m.cfg.Version = 0      // so that any configure command is newer
-	m.cfg.FeatureLevel = 1 // until that command, a node of an older build may apply the same entries
+	m.View = view.New(&m.state)
+	m.state.FoundStart = m.keepStart
+	m.state.DefaultNamespace.Counts = &m.state.Stats.PacketCounts
+	m.state.Namespaces = state.NamespaceCache{Expanded: map[namespace.ID]*state.Namespace{}, MaxQueued: cmp.Or(max(opt.ExpandedNamespaces, 0), 512)}
+	m.state.Cfg.Version = 0      // so that any configure command is newer
+	m.state.Cfg.FeatureLevel = 1 // until that command, a node of an older build may apply the same entries
 	for _, load := range []func() error{m.loadMeta, m.loadFences, m.loadNamespaces, m.loadSharedBuckets, m.loadOldestKept, m.initRepoFilter} {
 		if err := load(); err != nil {
 			return nil, fmt.Errorf("load partition %d: %w", p, err)
 		}
 	}
-	m.settingsIndex = m.applied
+	m.state.SettingsIndex = m.state.Applied
 	return m, nil
 }
 
@@ -102,35 +106,35 @@ func (m *Machine) loadMeta() (err error) {
 	for _, x := range [...]struct {
 		kind  byte
 		index *uint64
-	}{{record.MetaApplied, &m.applied}, {record.MetaSpilled, &m.spilled}, {record.MetaLastErase, &m.lastErase}, {record.MetaForgottenSeq, &m.forgottenSeq}} {
-		if *x.index, err = m.getIndex(m.keys.Meta(x.kind)); err != nil {
+	}{{record.MetaApplied, &m.state.Applied}, {record.MetaSpilled, &m.state.Spilled}, {record.MetaLastErase, &m.state.LastErase}, {record.MetaForgottenSeq, &m.state.ForgottenSeq}} {
+		if *x.index, err = m.state.GetIndex(m.state.Keys.Meta(x.kind)); err != nil {
 			return err
 		}
 	}
 	// The log has no entry from before a recovery. Older builds did not store that for an empty partition.
-	m.spilled = max(m.spilled, uint64(seqFloor(m.applied)))
-	if _, err := m.getRecord(m.keys.Meta(record.MetaConfig), m.cfg.Decode); err != nil {
+	m.state.Spilled = max(m.state.Spilled, uint64(state.SeqFloor(m.state.Applied)))
+	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaConfig), m.state.Cfg.Decode); err != nil {
 		return err
 	}
-	if _, err := m.getRecord(m.keys.Meta(record.MetaStats), m.decodeStats); err != nil {
+	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaStats), m.decodeStats); err != nil {
 		return err
 	}
-	if _, err := m.getRecord(m.keys.Meta(record.MetaErasedIDs), m.erasedIDs.Decode); err != nil {
+	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaErasedIDs), m.state.ErasedIDs.Decode); err != nil {
 		return err
 	}
-	_, err = m.getRecord(m.keys.Meta(record.MetaCarry), m.carry.Decode)
+	_, err = m.state.GetRecord(m.state.Keys.Meta(record.MetaCarry), m.state.Carry.Decode)
 	return err
 }
 
 func (m *Machine) appendStats(b []byte) []byte {
-	return m.stats.Append(b, m.logTimeMs, len(m.buckets), func(i int) *record.Bucket { return &m.buckets[i].Bucket })
+	return m.state.Stats.Append(b, m.state.LogTimeMs, len(m.state.Buckets), func(i int) *record.Bucket { return &m.state.Buckets[i].Bucket })
 }
 
 func (m *Machine) decodeStats(v []byte) (err error) {
 	var buckets []record.Bucket
-	m.logTimeMs, buckets, err = m.stats.Decode(v)
+	m.state.LogTimeMs, buckets, err = m.state.Stats.Decode(v)
 	for _, b := range buckets {
-		m.buckets = append(m.buckets, dedupBucket{b, keyFilter{bloom: newBloom(0)}})
+		m.state.Buckets = append(m.state.Buckets, state.DedupBucket{Bucket: b, KeyFilter: state.KeyFilter{Bloom: state.NewBloom(0)}})
 	}
 	return err
 }

@@ -60,8 +60,10 @@ func TestMixedEntries(t *testing.T) {
 }
 
 func (x *mixedRun) oneOf(list ...uint64) uint64 { return list[x.rng.IntN(len(list))] }
-func (x *mixedRun) next() uint64                { x.n++; return x.n }
-func (x *mixedRun) limit() uint32               { return uint32(x.oneOf(1, 2, 5, 50)) }
+
+func (x *mixedRun) next() uint64 { x.n++; return x.n }
+
+func (x *mixedRun) limit() uint32 { return uint32(x.oneOf(1, 2, 5, 50)) }
 
 func (x *mixedRun) configure() func(*EntryBuilder) {
 	version, bytes := x.next(), x.oneOf(0, 0, 0, 2000)
@@ -140,7 +142,7 @@ func (x *mixedRun) command() func(*EntryBuilder) {
 		return dropNamespaceOf(id)
 	case k < 7:
 		return x.setNamespace(id)
-	case k < 12 && x.first().group(g) != nil:
+	case k < 12 && x.first().state.Group(g) != nil:
 		return x.setGroup(id, g)
 	case k < 12:
 		x.groups[slot] = 0
@@ -245,7 +247,7 @@ func (x *mixedRun) check(rep *testReplica) {
 
 // checkCensus compares the groups' counts with what a read-only Machine finds in their lanes.
 func (x *mixedRun) checkCensus(rep *testReplica) {
-	m, found := testkit.Must(New(rep.m.keys.Partition, rep.state, Options{CachedRepositories: 1, ExpandedNamespaces: 1})), map[GroupID]uint64{}
+	m, found := testkit.Must(New(rep.m.state.Keys.Partition, rep.state, Options{CachedRepositories: 1, ExpandedNamespaces: 1})), map[GroupID]uint64{}
 	for scan := (&RepoScan{Scope: Scope{All: true}}); !scan.Done(); {
 		testkit.Equal(x.t, "error", m.ScanRepos(scan, 2, func(r *RepoLoad) error {
 			return m.EachLaneLoad(r.Name, 0, x.now, func(l LaneLoad) { found[l.Group] += l.Unsettled })

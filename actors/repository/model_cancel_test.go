@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -48,7 +49,7 @@ func (r *modelRepo) copiesOf(seq Seq) (list []*modelPacket) {
 
 // knows reports whether an id is known at a time.
 func (m *referenceModel) knows(r *modelRepo, x modelID, now int64) bool {
-	return x.until > now || m.first().levelManaged() && x.seq != 0 && slices.ContainsFunc(r.copiesOf(x.seq), func(p *modelPacket) bool { return !p.gone && !m.isOnlyKept(r, p) })
+	return x.until > now || m.first().state.LevelManaged() && x.seq != 0 && slices.ContainsFunc(r.copiesOf(x.seq), func(p *modelPacket) bool { return !p.gone && !m.isOnlyKept(r, p) })
 }
 
 func (r *modelRepo) idChecksum(x modelID) uint32 {
@@ -62,7 +63,7 @@ func (r *modelRepo) idChecksum(x modelID) uint32 {
 func (m *referenceModel) retireIDs() {
 	for _, r := range m.repos {
 		for id, x := range r.ids {
-			if m.first().levelManaged() && !m.knows(r, x, m.now) && (r.hasDeadLetter(x.seq) || !r.packets[x.seq-1].gone) {
+			if m.first().state.LevelManaged() && !m.knows(r, x, m.now) && (r.hasDeadLetter(x.seq) || !r.packets[x.seq-1].gone) {
 				r.cancels.retired[id] = true
 			}
 		}
@@ -137,7 +138,7 @@ func (m *referenceModel) checkWithdrawal(r *modelRepo, seq Seq, erase bool, res 
 		for _, g := range slices.Sorted(maps.Keys(r.lanes)) {
 			m.withdrawFromLane(r, g, p, erase, c, res)
 			if x := m.groups[g]; !p.gone && p.only == 0 && len(x.filter.Kinds) == 0 && x.holds(p) {
-				c.groups = insertSorted(c.groups, g)
+				c.groups = state.InsertSorted(c.groups, g)
 			}
 		}
 		p.gone = p.gone || removed || erase
@@ -165,7 +166,7 @@ func (m *referenceModel) withdrawFromLane(r *modelRepo, g GroupID, p *modelPacke
 	l := r.lanes[g]
 	if _, dead := l.dead[p.seq]; dead && (erase || l.blocked == p.seq) {
 		delete(l.dead, p.seq)
-		c.groups = insertSorted(c.groups, g)
+		c.groups = state.InsertSorted(c.groups, g)
 	}
 	if l.blocked == p.seq {
 		l.blocked = 0
@@ -182,9 +183,9 @@ func (m *referenceModel) withdrawFromLane(r *modelRepo, g GroupID, p *modelPacke
 			m.t.Fatalf("entry %d does not report the lease on %q/%d of group %d: %+v", m.index(), r.name, p.seq, g, res.Revoked)
 		}
 		m.expectSettle(r, &Settle{Group: g, Token: l.lease, Kind: SettleRelease})
-		c.leased = insertSorted(c.leased, g)
+		c.leased = state.InsertSorted(c.leased, g)
 	}
-	c.groups = insertSorted(c.groups, g)
+	c.groups = state.InsertSorted(c.groups, g)
 	r.end(l, p, "cancelled")
 }
 
@@ -230,7 +231,7 @@ func (m *referenceModel) checkIDsAndErased(rep *testReplica) {
 
 // checkContentGone searches the spill. A content ends in a number, so a longer number is another one.
 func (m *referenceModel) checkContentGone(rep *testReplica, content string) {
-	lower, upper := SpillRange(rep.m.keys.Partition)
+	lower, upper := SpillRange(rep.m.state.Keys.Partition)
 	testkit.Equal(m.t, "error", rep.state.Scan(lower, upper, func(k, v []byte) bool {
 		if _, rest, found := strings.Cut(string(v), content); found && (rest == "" || rest[0] < '0' || rest[0] > '9') {
 			m.t.Fatalf("entry %d: the spill record %x still has %q", m.index(), k, content)
@@ -258,7 +259,7 @@ func TestCancelAndEraseAgainstModel(t *testing.T) {
 				m.do(housekeepOf(1000))
 			}
 			testkit.Equal(t, "records left", m.records(record.TableCancelled, record.TableWaitingID, record.TableRecheck), []int{0, 0, 0})
-			testkit.Equal(t, "repositories with waiting ids", m.first().carry.Repos, 0)
+			testkit.Equal(t, "repositories with waiting ids", m.first().state.Carry.Repos, 0)
 		})
 	}
 }

@@ -139,7 +139,7 @@ func (m *referenceModel) checkAll() {
 			}
 			for g, l := range r.lanes {
 				// Omit the packets that a StartTime group's backfill has still to count.
-				if l.settled[p.seq] == "" && (p.only != 0 || m.first().group(g).hasCounted(r.name, p.priority, p.seq, p.index)) {
+				if l.settled[p.seq] == "" && (p.only != 0 || m.first().state.Group(g).HasCounted(r.name, p.priority, p.seq, p.index)) {
 					w := waiting[g]
 					w[p.priority]++
 					waiting[g] = w
@@ -223,9 +223,9 @@ func (m *referenceModel) checkRunnable(g GroupID) {
 	}
 }
 
-// isIndexed reports whether the ready index must be right about a lane.
+// IsIndexed reports whether the ready index must be right about a lane.
 func (m *referenceModel) isIndexed(g GroupID, repo string) bool {
-	return m.first().group(g).isIndexed(repo) && len(m.groups[g].marksFor(repo)) == 0
+	return m.first().state.Group(g).IsIndexed(repo) && len(m.groups[g].marksFor(repo)) == 0
 }
 
 func lanesOf(m map[string]Priority) (out []string) {
@@ -254,7 +254,7 @@ func (m *referenceModel) checkPayloads(rep *testReplica) {
 	}
 }
 
-// checkPosition checks that a producer's position does not depend on where the repository is
+// CheckPosition checks that a producer's position does not depend on where the repository is
 // cached.
 func (m *referenceModel) checkPosition(repo []byte) error {
 	type positionReply struct {
@@ -408,7 +408,7 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 			last = next
 		}
 	}
-	if last != p && m.first().group(g).Walk != nil {
+	if last != p && m.first().state.Group(g).Walk != nil {
 		return nil // after a seek, a packet and its copies each have a state
 	}
 	if len(m.groups[g].marksFor(r.name)) > 0 {
@@ -422,13 +422,13 @@ func (m *referenceModel) checkStanding(x *Machine, r *modelRepo, g GroupID, p *m
 		return err
 	} else if m.costly && l.group.sought && l.results[p.seq].until > x.LogTime() {
 		return err // a seek may have deleted the result
-	} else if m.first().group(g).Walk != nil && l.results[p.seq].until > x.LogTime() {
+	} else if m.first().state.Group(g).Walk != nil && l.results[p.seq].until > x.LogTime() {
 		testkit.Equal(m.t, "state with a result", got.State, StateDone)
 		return err
 	} else if _, dead := l.dead[last.seq]; dead {
 		want = PacketStatus{State: StateDead, Seq: last.seq}
 	}
-	if c, _ := x.loadCancelRecord(r.name, p.seq); c.Dropped && got.State == StateCancelled && want.State == StateDone {
+	if c, _ := x.state.LoadCancelRecord(r.name, p.seq); c.Dropped && got.State == StateCancelled && want.State == StateDone {
 		testkit.Equal(m.t, "deleted with another group: gone, settled here", answer(p.gone, l.settled[p.seq] == "done"), answer(true, false))
 		return err
 	}

@@ -51,7 +51,8 @@ func (m *referenceModel) configure() modelCommand {
 }
 
 func (m *referenceModel) anyRepo() *modelRepo { return m.repos[m.rng.IntN(len(m.repos))] }
-func (m *referenceModel) anyGroup() GroupID   { return GroupID(1 + m.rng.IntN(modelGroups)) }
+
+func (m *referenceModel) anyGroup() GroupID { return GroupID(1 + m.rng.IntN(modelGroups)) }
 
 // group makes a group, or changes its settings.
 func (m *referenceModel) group(g GroupID) modelCommand {
@@ -80,14 +81,14 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	if known := m.groups[g]; known != nil {
 		cfg.Version = known.cfg.Version + uint64(m.rng.IntN(2))
 		cfg.Paused = m.index()%5 == 0
-		if cfg.Resumes = known.cfg.Resumes; m.first().levelCombined() {
+		if cfg.Resumes = known.cfg.Resumes; m.first().state.LevelCombined() {
 			cfg.Resumes += uint32(m.index() % 2)
 		}
 	}
 	return modelCommand{func(e *EntryBuilder) { e.AddSetGroup(&cfg) }, func(*Results) {
 		before := *cmp.Or(m.groups[g], &modelGroup{})
 		if m.setGroup(cfg); m.costly {
-			stops := cfg.StopSuperseded && !before.cfg.StopSuperseded && m.first().levelCombined()
+			stops := cfg.StopSuperseded && !before.cfg.StopSuperseded && m.first().state.LevelCombined()
 			m.expectComparison(g, cfg.Version > before.cfg.Version && (stops || cfg.NewestBy != before.cfg.NewestBy))
 		}
 	}}

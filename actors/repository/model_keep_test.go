@@ -76,7 +76,7 @@ func (m *referenceModel) remove(limit uint32) modelCommand {
 	m.full = true
 	return modelCommand{removeOf(limit), func(*Results) {
 		n := len(m.sel.removing)
-		m.sel.removing = slices.DeleteFunc(m.sel.removing, func(id GroupID) bool { return m.first().deletedGroup(id) == nil })
+		m.sel.removing = slices.DeleteFunc(m.sel.removing, func(id GroupID) bool { return m.first().state.DeletedGroup(id) == nil })
 		for _, rep := range m.replicas[:min(n-len(m.sel.removing), 1)*2] {
 			rep.restart() // unlike a cluster, the model reuses ids, and a cache may still have the old group's lane
 		}
@@ -122,7 +122,7 @@ func (m *referenceModel) adoptSweptSelection() {
 
 // endSelection finishes the walks and removals, so that the drain can settle all packets.
 func (m *referenceModel) endSelection() {
-	for round := 0; len(m.sel.removing) > 0 || m.first().nextWalking(0) != nil; round++ {
+	for round := 0; len(m.sel.removing) > 0 || m.first().state.NextWalking(0) != nil; round++ {
 		if round > 1000 {
 			m.t.Fatal("the walks do not end")
 		}

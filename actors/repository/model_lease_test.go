@@ -211,11 +211,11 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	if s.Uncharged {
 		h.attempts--
 		steps := uint32(min(h.failures, record.MaxFailuresKept))
-		if m.first().levelCombined() {
+		if m.first().state.LevelCombined() {
 			steps = min(steps, 6)
 		}
 		h.notBefore = m.now + max(cfg.Backoff(steps, uint64(l.over[0].Token)), min(int64(s.RetryAfterMs), 24*60*minute))
-		if s.HoldGroup && m.first().levelCombined() {
+		if s.HoldGroup && m.first().state.LevelCombined() {
 			h.notBefore = m.now + cfg.Backoff(steps, uint64(l.over[0].Token))
 		}
 		return out
@@ -236,7 +236,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		reason = ReasonPoison
 	}
 	policy := cfg.OrderPolicy
-	if p.only != 0 && cfg.NewestBy != "" && m.first().levelCombined() && (policy == OrderBlock || len(l.values) > 0) {
+	if p.only != 0 && cfg.NewestBy != "" && m.first().state.LevelCombined() && (policy == OrderBlock || len(l.values) > 0) {
 		policy = OrderSkip // a redriven packet must not block or park newer packets
 	}
 	m.applyOrderPolicy(r, l, p, reason, policy)

@@ -106,7 +106,7 @@ func (m *referenceModel) endTooCostly(r *modelRepo, l *modelLane, p *modelPacket
 		h = modelHead{}
 	}
 	policy := l.group.cfg.OrderPolicy
-	if m.first().levelCombined() {
+	if m.first().state.LevelCombined() {
 		policy = OrderSkip
 	}
 	m.applyOrderPolicy(r, l, p, ReasonBudget, policy)
@@ -119,7 +119,7 @@ func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 	if c.trialOf != 0 && c.trialOf == g.hold.Epoch && (s.Kind == SettleDone || s.Kind == SettleDead) {
 		g.hold.Answers++
 	}
-	if s.Unstarted > 0 && m.first().levelCombined() {
+	if s.Unstarted > 0 && m.first().state.LevelCombined() {
 		if c.packets.n = 0; s.Cost == nil {
 			c.cost.n = 0
 		}

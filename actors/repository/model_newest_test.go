@@ -168,7 +168,7 @@ func (l *modelLane) maySupersede(seq Seq) bool {
 	return l.combined || seq != l.blocked && l.renewed[seq] == 0
 }
 
-// isOutdated reports whether a packet is superseded after its last failed attempt, instead of becoming a dead letter.
+// IsOutdated reports whether a packet is superseded after its last failed attempt, instead of becoming a dead letter.
 func (l *modelLane) isOutdated(seq Seq) bool {
 	return l.combined && l.group.cfg.NewestBy != "" && l.values[seq] != nil && l.values[seq].value != "" && l.newest[l.values[seq].value] > seq
 }
@@ -333,7 +333,7 @@ func (m *referenceModel) expectComparison(id GroupID, needed bool) {
 	if g == nil {
 		return
 	}
-	if x := m.first().group(id); x.isWalking() && x.Walk.Pending[len(x.Walk.Pending)-1].Kind == record.MarkCompare {
+	if x := m.first().state.Group(id); x.IsWalking() && x.Walk.Pending[len(x.Walk.Pending)-1].Kind == record.MarkCompare {
 		g.marks, needed = append(g.marks, Mark{Kind: record.MarkCompare}), true
 	}
 	g.compares = needed

@@ -49,7 +49,7 @@ func (m *referenceModel) checkTotals(x *Machine) {
 		for _, r := range m.repos {
 			if l := r.lanes[g]; l != nil {
 				if dead += uint64(len(l.dead)); l.lease != 0 {
-					leases = append(leases, Lease{g, r.name, l.lease, 30 * second, fmt.Sprint("w", g)})
+					leases = append(leases, Lease{Group: g, Repo: r.name, Token: l.lease, LeaseMs: 30 * second, Session: fmt.Sprint("w", g)})
 				}
 			}
 		}
@@ -225,7 +225,7 @@ func (m *referenceModel) checkLaneAnswers(x *Machine, r *modelRepo, g GroupID) {
 			testkit.Equal(m.t, "the cursor is below the head", got.Cursors[priority] < list[0].seq, true)
 		}
 		if h := l.heads[priority]; h.attempts > 0 || h.failures > 0 {
-			want.Heads[priority] = HeadInfo{h.seq, h.attempts, got.Heads[priority].LastError}
+			want.Heads[priority] = HeadInfo{Seq: h.seq, Attempts: h.attempts, LastError: got.Heads[priority].LastError}
 			testkit.Equal(m.t, "has an error", got.Heads[priority].LastError != "", h.failures > 0)
 		}
 	}

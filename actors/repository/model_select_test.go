@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -116,7 +117,7 @@ func (w *modelWalk) takes(p *modelPacket) bool {
 	return w.filter.TakesRepo(namespace.Plain(p.repo)) && w.filter.TakesKind(string(wire.KindOf([]byte(p.content))))
 }
 
-// marksFor returns the marks that have not finished a repository.
+// MarksFor returns the marks that have not finished a repository.
 func (w *modelWalk) marksFor(repo string) []Mark {
 	if w.passed[repo] == Priorities {
 		return w.marks[1:]
@@ -237,7 +238,7 @@ func (m *referenceModel) anySelectionCommand() (modelCommand, bool) {
 		return m.group(m.anyGroup()), true
 	case k < 30 && len(m.sel.removing) > 0:
 		return m.remove(uint32(m.anyOf(2, 30, 1000))), true
-	case k < 80 && m.first().nextWalking(0) != nil:
+	case k < 80 && m.first().state.NextWalking(0) != nil:
 		return m.walk(uint32(m.anyOf(1, 2, 5, 20, 100))), true
 	}
 	return modelCommand{}, false
@@ -283,10 +284,10 @@ func (m *referenceModel) purgeThrough(x Mark, last *modelPacket) Mark {
 // waitingIn returns the sequences that wait in a lane of the Machine.
 func (m *referenceModel) waitingIn(id GroupID, name string) map[Seq]bool {
 	x, out := m.first(), map[Seq]bool{}
-	g, r := x.group(id), testkit.Must(x.loadRepo([]byte(name)))
-	l := testkit.Must(x.loadLane(g, r))
+	g, r := x.state.Group(id), testkit.Must(x.state.LoadRepo([]byte(name)))
+	l := testkit.Must(x.state.LoadLane(g, r))
 	for priority := range Priority(Priorities) {
-		for _, p := range testkit.Must(x.listWaiting(g, r, l, priority, l.Cursors[priority], math.MaxUint64-1, maxLimit)) {
+		for _, p := range testkit.Must(x.state.ListWaiting(g, r, l, priority, l.Cursors[priority], math.MaxUint64-1, state.MaxLimit)) {
 			out[p.Info.Seq] = true
 		}
 	}
@@ -310,7 +311,7 @@ func (m *referenceModel) walk(limit uint32) modelCommand {
 }
 
 func (m *referenceModel) adoptWalk(g *modelGroup, res *Results) {
-	w := m.first().group(g.cfg.ID).Walk
+	w := m.first().state.Group(g.cfg.ID).Walk
 	ended := len(w.Pending) < len(g.marks)
 	if g.passed == nil {
 		g.passed = map[string]Priority{}
@@ -345,7 +346,7 @@ func (m *referenceModel) adoptLane(g *modelGroup, r *modelRepo, finished Priorit
 		}
 		was := !p.gone && l.settled[p.seq] == ""
 		want := was && !modelPasses(x, p) || x.Kind == MarkSeek && !p.gone && p.only == 0 && p.acceptAt >= x.AtMs && g.takes(p)
-		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().levelCombined() {
+		if _, lost := l.lost[p.seq]; lost && !was && len(g.filter.Kinds) > 0 && !m.first().state.LevelCombined() {
 			want = want && waiting[p.seq] // below LevelCombined, a seek does not requeue removed packets above the cursor
 		}
 		if now := waiting[p.seq]; now != want && (p.priority < finished || now != was) {

@@ -4,29 +4,12 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// namespaceState is a namespace's state in one partition. Its repositories, groups and producers are
-// in the same tables as those of all others, under stored names (see package namespace).
-//
-// Between entries an idle namespace may be packed and later expanded as new objects: see
-// namespace_cache.go. So nothing may keep a pointer to it, or to its groups, from one entry to the next.
-type namespaceState struct {
-	record.Namespace
-	limits Limits   // cfg.Limits, completed with the cluster's values
-	groups []*group // sorted by id
-	groupSummary
-	selection     selection
-	indexed       indexedNamespace
-	deletedGroups int // how many of m.deletedGroups belong to it
-	dirty         bool
-	queued        bool // it is in namespaceCache.queue
-	referenced    bool // it was used since it entered the queue
-}
-
 // countsChanged makes the current entry store a namespace's counts. Call it after the change.
-func (m *Machine) countsChanged(ns *namespaceState) {
+func (m *Machine) countsChanged(ns *state.Namespace) {
 	if ns.Cfg.ID == namespace.Default {
 		m.statsDirty = true // its counts are part of the partition's statistics
 		return
@@ -35,9 +18,9 @@ func (m *Machine) countsChanged(ns *namespaceState) {
 	m.indexCounts(ns)
 }
 
-func (m *Machine) touchNamespace(ns *namespaceState) {
-	if !ns.dirty {
-		ns.dirty = true
+func (m *Machine) touchNamespace(ns *state.Namespace) {
+	if !ns.Dirty {
+		ns.Dirty = true
 		m.touchedNamespaces = append(m.touchedNamespaces, ns)
 	}
 }
@@ -45,12 +28,12 @@ func (m *Machine) touchNamespace(ns *namespaceState) {
 // storeNamespaces writes the records of the namespaces that the entry has changed.
 func (m *Machine) storeNamespaces() {
 	for _, ns := range m.touchedNamespaces {
-		ns.dirty = false
+		ns.Dirty = false
 		if ns.Removal.Step == record.NamespaceRemoved {
 			continue
 		}
 		m.vbuf = ns.Append(m.vbuf[:0])
-		m.eff.set(m.keys.Namespace(ns.Cfg.ID), m.vbuf)
+		m.eff.set(m.state.Keys.Namespace(ns.Cfg.ID), m.vbuf)
 		m.indexNamespace(ns)
 	}
 	clear(m.touchedNamespaces)
@@ -63,27 +46,27 @@ func (m *Machine) applySetNamespace(body []byte) error {
 	if err := c.Decode(body); err != nil {
 		return err
 	}
-	ns := m.findNamespace(c.ID)
+	ns := m.state.FindNamespace(c.ID)
 	if ns == nil {
 		if c.Version == 0 || slices.Contains(m.removedNamespaces, c.ID) {
 			return nil // a new namespace would still read the records that this entry has deleted
 		}
 		ns = m.createNamespace(c.ID)
 	}
-	if ns.isDropped() || c.Version <= ns.Cfg.Version {
+	if ns.IsDropped() || c.Version <= ns.Cfg.Version {
 		return nil
 	}
-	old, isNew := ns.limits, ns.Counts.Accepted == [Priorities]uint64{}
-	ns.Cfg, ns.limits, m.settingsIndex = c, c.Or(&m.cfg), m.index
+	old, isNew := ns.Limits, ns.Counts.Accepted == [Priorities]uint64{}
+	ns.Cfg, ns.Limits, m.state.SettingsIndex = c, c.Or(&m.state.Cfg), m.index
 	if c.DiskBytes == 0 {
 		ns.Usage = record.DiskUsage{Dead: ns.Usage.Dead} // reset the other counts, because they are not updated without a disk limit
 	} else if old.DiskBytes == 0 {
 		m.presumeSpare(ns)
 	}
-	if ns.limits.RetentionMs != old.RetentionMs && !isNew {
+	if ns.Limits.RetentionMs != old.RetentionMs && !isNew {
 		m.retentionChanged()
 	}
-	if ns.limits.DedupWindowMs > old.DedupWindowMs {
+	if ns.Limits.DedupWindowMs > old.DedupWindowMs {
 		m.holdBuckets(ns)
 	}
 	m.touchNamespace(ns)
@@ -95,20 +78,20 @@ func (m *Machine) applySetNamespace(body []byte) error {
 // updateLimits completes the namespaces' limits with the cluster's new settings, which replace old.
 // It decodes all packed namespaces, but only if the cluster's retention or dedup window has changed.
 func (m *Machine) updateLimits(old *Config) {
-	m.settingsIndex = m.index
-	m.defaultNamespace.limits = m.defaultNamespace.Cfg.Or(&m.cfg)
-	for _, ns := range m.namespaces.expanded {
-		ns.limits = ns.Cfg.Or(&m.cfg)
-		ns.indexed.dueMs = ns.dueMs()
+	m.state.SettingsIndex = m.index
+	m.state.DefaultNamespace.Limits = m.state.DefaultNamespace.Cfg.Or(&m.state.Cfg)
+	for _, ns := range m.state.Namespaces.Expanded {
+		ns.Limits = ns.Cfg.Or(&m.state.Cfg)
+		ns.Indexed.DueMs = ns.DueMs()
 	}
-	if m.cfg.RetentionMs != old.RetentionMs {
+	if m.state.Cfg.RetentionMs != old.RetentionMs {
 		m.rebuildRetentionQueue()
 		m.rebuildKeptQueue()
 	}
-	if m.cfg.DedupWindowMs <= old.DedupWindowMs {
+	if m.state.Cfg.DedupWindowMs <= old.DedupWindowMs {
 		return
 	}
-	for ns := range m.otherNamespaces() {
+	for ns := range m.state.OtherNamespaces() {
 		if ns.Cfg.DedupWindowMs == 0 {
 			m.holdBuckets(ns)
 		}

@@ -54,7 +54,7 @@ func TestIdleNamespacesStayPackedAndCostEntriesNothing(t *testing.T) {
 	rep := replicaWithNamespaces(t, n)
 	check := func(what string) {
 		t.Helper()
-		if expanded := len(rep.m.namespaces.expanded); expanded > rep.m.namespaces.maxQueued+1 {
+		if expanded := len(rep.m.state.Namespaces.Expanded); expanded > rep.m.state.Namespaces.MaxQueued+1 {
 			t.Errorf("%s: %d namespaces are expanded", what, expanded)
 		}
 	}
@@ -67,19 +67,19 @@ func TestIdleNamespacesStayPackedAndCostEntriesNothing(t *testing.T) {
 	check("after queries")
 
 	m := rep.m
-	m.namespaces.maxQueued = 0
-	m.packIdleNamespaces()
+	m.state.Namespaces.MaxQueued = 0
+	m.state.PackIdleNamespaces()
 	waiting := uint64(0)
 	m.Depths(func(_ *GroupConfig, w [Priorities]uint64, _ uint64) { waiting += w[PriorityNormal] })
 	testkit.Equal(t, "waiting, active groups", answer(waiting, m.ActiveGroups()), answer(uint64(n), 1))
-	m.namespaces.maxQueued = n
+	m.state.Namespaces.MaxQueued = n
 	testkit.Equal(t, "tick", answer(testkit.Must(m.MaintenanceDue(m.LogTime())).Any(), m.PendingBackfills(), m.DormancyCandidates(MaxActiveGroups)), answer(false, []GroupID(nil), []GroupID(nil)))
 	repo := nsA.Qualify("r")
 	rep.next(together(
 		publishOf(repo, packet("y")), grantOf(1, repo, 1), settleOf(Settle{Group: 1, Repo: []byte(repo), Token: Token(m.Applied() + 1), Through: 1}),
 		expireOf(9), sweepOf(9), housekeepOf(9), removeOf(9),
 	))
-	testkit.Equal(t, "namespaces that a tick and an entry have visited", len(m.namespaces.expanded), 1)
+	testkit.Equal(t, "namespaces that a tick and an entry have visited", len(m.state.Namespaces.Expanded), 1)
 }
 
 // Six partitions may take 15 MiB for ten thousand namespaces.

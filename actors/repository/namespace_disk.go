@@ -2,9 +2,9 @@ package repository
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
@@ -14,37 +14,9 @@ import (
 // Apply decides alike on every replica. An equal share for each partition would need no exchange, but a
 // namespace with one repository could then use only that share.
 
-// storedBytes returns how many bytes of this partition count towards Limits.DiskBytes.
-func (ns *namespaceState) storedBytes() uint64 { return ns.Counts.Bytes + ns.Usage.Dead }
-
-func (ns *namespaceState) hasDiskLimit() bool { return ns.limits.DiskBytes != 0 && !ns.isDropped() }
-
-func (x *namespaceIndex) indexDiskLimit(ns *namespaceState) {
-	if ns.indexed.limited == ns.hasDiskLimit() {
-		return
-	}
-	at, _ := slices.BinarySearch(x.limited, ns.Cfg.ID)
-	if ns.indexed.limited = ns.hasDiskLimit(); ns.indexed.limited {
-		x.limited = slices.Insert(x.limited, at, ns.Cfg.ID)
-	} else {
-		x.limited = slices.Delete(x.limited, at, at+1)
-	}
-}
-
-// hasRoomFor reports whether a packet fits into Limits.DiskBytes once the spare bytes are evicted. The argument freed
-// is the number of bytes that a full backlog is about to evict; the spare bytes, if counted, already include them. An
-// empty namespace accepts any packet, because otherwise a packet larger than the limit would be refused on every retry.
-func (ns *namespaceState) hasRoomFor(bytes int, freed uint64) bool {
-	if ns.limits.DiskBytes == 0 {
-		return true
-	}
-	used := ns.storedBytes() - ns.spare() + ns.Usage.Elsewhere
-	return used == 0 || used+uint64(bytes) <= ns.limits.DiskBytes+freed-min(freed, ns.spare())
-}
-
 // countDeadBytes adds delta to record.DiskUsage.Dead of a repository's namespace.
 func (m *Machine) countDeadBytes(repo string, delta int64) {
-	if ns := m.findNamespace(namespace.Of(repo)); ns != nil && (ns.Cfg.Version > 0 || m.levelInstantMarks()) {
+	if ns := m.state.FindNamespace(namespace.Of(repo)); ns != nil && (ns.Cfg.Version > 0 || m.state.LevelInstantMarks()) {
 		ns.Usage.Dead = uint64(max(int64(ns.Usage.Dead)+delta, 0))
 		m.touchNamespace(ns)
 	}
@@ -62,7 +34,7 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode usage of a namespace: %w", d.Err())
 	}
-	if ns := m.namespace(id); ns != nil && ns.limits.DiskBytes != 0 {
+	if ns := m.state.Namespace(id); ns != nil && ns.Limits.DiskBytes != 0 {
 		ns.Usage.Elsewhere = elsewhere
 		m.touchNamespace(ns)
 	}
@@ -78,25 +50,22 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 // new group or seek. The count grows with each packet that is kept or that no group takes. It shrinks when such
 // packets are deleted, or when a search through all repositories has not found them.
 
-// spare returns the number of evictable bytes, which do not count against the disk limit when a packet arrives.
-func (ns *namespaceState) spare() uint64 { return min(ns.Usage.Spare.Count, ns.Counts.Bytes) }
-
 // countsSpare reports whether a namespace can have spare bytes. Without groups it has none, because all packets wait for the first group.
-func (m *Machine) countsSpare(ns *namespaceState) bool {
-	return ns.limits.DiskBytes != 0 && len(ns.groups) > 0 && m.levelInstantMarks()
+func (m *Machine) countsSpare(ns *state.Namespace) bool {
+	return ns.Limits.DiskBytes != 0 && len(ns.Groups) > 0 && m.state.LevelInstantMarks()
 }
 
 // addSpare counts a stored packet that has become unclaimed.
-func (m *Machine) addSpare(ns *namespaceState, bytes uint32) {
+func (m *Machine) addSpare(ns *state.Namespace, bytes uint32) {
 	if m.countsSpare(ns) {
 		s := &ns.Usage.Spare
 		s.Count += uint64(bytes)
-		m.subtractSpare(ns, s.Count-ns.spare()) // cap the count at the namespace's stored bytes
+		m.subtractSpare(ns, s.Count-ns.Spare()) // cap the count at the namespace's stored bytes
 	}
 }
 
 // subtractSpare lowers the count of spare bytes after unclaimed packets were deleted.
-func (m *Machine) subtractSpare(ns *namespaceState, bytes uint64) {
+func (m *Machine) subtractSpare(ns *state.Namespace, bytes uint64) {
 	if s := &ns.Usage.Spare; s.Count > 0 {
 		s.Count, s.Unfound = s.Count-min(s.Count, bytes), s.Unfound-min(s.Unfound, bytes)
 		m.touchNamespace(ns)
@@ -105,12 +74,12 @@ func (m *Machine) subtractSpare(ns *namespaceState, bytes uint64) {
 
 // presumeSpare counts all stored bytes as spare, unless no packet can be unclaimed. It is called when
 // counting begins: at a new limit, at the first group, and at the rise to LevelInstantMarks.
-func (m *Machine) presumeSpare(ns *namespaceState) {
+func (m *Machine) presumeSpare(ns *state.Namespace) {
 	if ns == nil || !m.countsSpare(ns) {
 		return
 	}
-	_, anyKept := m.oldestKeptMs[ns.Cfg.ID]
-	for _, g := range ns.unfilteredGroups() {
+	_, anyKept := m.state.OldestKeptMs[ns.Cfg.ID]
+	for _, g := range ns.UnfilteredGroups() {
 		if g.Cfg.Start == StartEarliest && !anyKept {
 			return
 		}
@@ -130,16 +99,16 @@ func (e *EntryBuilder) AddReclaim(id namespace.ID, bytes uint64, limit uint32) {
 // processed. Packets that no group has taken are evicted afterwards.
 func (m *Machine) applyReclaim(body []byte) error {
 	d := decode.New(body)
-	ns, wanted, limit := m.namespace(namespace.ID(d.Uvarint())), d.Uvarint(), max(readLimit(&d), 1)
+	ns, wanted, limit := m.state.Namespace(namespace.ID(d.Uvarint())), d.Uvarint(), max(readLimit(&d), 1)
 	if d.Err() != nil {
 		return fmt.Errorf("decode reclaim: %w", d.Err())
 	}
-	if ns == nil || ns.spare() == 0 || wanted == 0 {
+	if ns == nil || ns.Spare() == 0 || wanted == 0 {
 		return nil
 	}
 	res, before := &m.eff.Results, *ns.Counts
 	work := res.WorkDone
-	err := m.dropKept(ns.Cfg.ID, m.logTimeMs, wanted, limit)
+	err := m.dropKept(ns.Cfg.ID, m.state.LogTimeMs, wanted, limit)
 	if freed, left := before.Bytes-ns.Counts.Bytes, limit-(res.WorkDone-work); err == nil && freed < wanted && left > 0 {
 		err = m.evictUntaken(ns, wanted-freed, left)
 	}
@@ -150,12 +119,12 @@ func (m *Machine) applyReclaim(body []byte) error {
 
 // evictUntaken continues the search for unclaimed packets through the namespace's repositories, in name
 // order. It moves to the next repository only when the current repository has no unclaimed packets left.
-func (m *Machine) evictUntaken(ns *namespaceState, wanted uint64, limit int) error {
+func (m *Machine) evictUntaken(ns *state.Namespace, wanted uint64, limit int) error {
 	s := &ns.Usage.Spare
 	if s.Searched == "" {
 		s.Unfound = s.Count
 	}
-	if len(ns.selection.walking) > 0 {
+	if len(ns.Selection.Walking) > 0 {
 		s.Unfound = 0 // the search must not lower the count, because it can miss packets during a walk
 	}
 	m.touchNamespace(ns)
@@ -169,10 +138,10 @@ func (m *Machine) evictUntaken(ns *namespaceState, wanted uint64, limit int) err
 	for _, escaped := range names {
 		name, _, _ := record.SplitRepo(escaped)
 		e, err := m.evictFrom(ns, name, wanted, limit)
-		if err != nil || e.allowed == 0 || e.freed.bytes >= wanted {
+		if err != nil || e.Allowed == 0 || e.Freed.Bytes >= wanted {
 			return err
 		}
-		if s.Searched, wanted, limit = string(escaped), wanted-e.freed.bytes, e.allowed-1; limit == 0 {
+		if s.Searched, wanted, limit = string(escaped), wanted-e.Freed.Bytes, e.Allowed-1; limit == 0 {
 			return nil
 		}
 	}
@@ -181,15 +150,15 @@ func (m *Machine) evictUntaken(ns *namespaceState, wanted uint64, limit int) err
 }
 
 // evictFrom evicts a repository's oldest unclaimed packets until it has freed the requested number of bytes.
-func (m *Machine) evictFrom(ns *namespaceState, name []byte, wanted uint64, limit int) (*eviction, error) {
-	r, err := m.loadRepo(name)
+func (m *Machine) evictFrom(ns *state.Namespace, name []byte, wanted uint64, limit int) (*state.Eviction, error) {
+	r, err := m.state.LoadRepo(name)
 	if err != nil {
 		return nil, err
 	}
-	e := m.newEviction(ns, r)
-	e.allowed = limit
-	for found := true; found && e.freed.bytes < wanted; {
-		if found, err = e.chooseOldest(); err != nil {
+	e := m.state.NewEviction(ns, r)
+	e.Allowed = limit
+	for found := true; found && e.Freed.Bytes < wanted; {
+		if found, err = e.ChooseOldest(); err != nil {
 			return nil, err
 		}
 	}

@@ -25,8 +25,8 @@ func TestMetricsSkipOnlyQuietNamespaces(t *testing.T) {
 	check("after entries")
 	rep.restart()
 	check("after a start")
-	rep.m.namespaces.maxQueued = 0
-	rep.m.packIdleNamespaces()
+	rep.m.state.Namespaces.MaxQueued = 0
+	rep.m.state.PackIdleNamespaces()
 	check("all packed")
 	if allocations := testing.AllocsPerRun(1, func() { rep.m.Demands(func(*GroupConfig, [Priorities]uint64, bool) {}) }); allocations > n/10 {
 		t.Errorf("%v allocations: quiet namespaces are decoded", allocations)
@@ -44,8 +44,8 @@ func TestMaxFilteredTakersCountsOnlyFiltersThatCanOverlap(t *testing.T) {
 				next++
 				rep.next(setGroupIn(id, next, func(g *GroupConfig) { g.Filter = f }))
 			}
-			rep.m.namespaces.maxQueued = int(next % 2) // with and without packing
-			rep.m.packIdleNamespaces()
+			rep.m.state.Namespaces.MaxQueued = int(next % 2) // with and without packing
+			rep.m.state.PackIdleNamespaces()
 			testkit.Equal(t, fmt.Sprint("bound after ", filters), rep.m.MaxFilteredTakers(), want)
 		}
 		var disjoint []Filter

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
 // namespaceRecords returns one sample of each durable format of namespaces.
 func namespaceRecords() []goldenRecord {
-	m := &Machine{View: View{keys: record.Keys{Partition: 0x0102}}}
+	m := &Machine{state: state.Partition{Keys: record.Keys{Partition: 0x0102}}}
 	cfg := NamespaceConfig{ID: 300, Version: 2, Limits: Limits{RetentionMs: hour, DedupWindowMs: minute, PacketBytes: 3, BacklogPackets: 4, BacklogBytes: 5, DiskBytes: 6, KeepMs: 7}}
 	ns := record.Namespace{
 		Cfg: cfg, Usage: record.DiskUsage{Dead: 8, Elsewhere: 9}, OldestMs: 1000, Buckets: []uint32{200, 203},
@@ -20,18 +21,18 @@ func namespaceRecords() []goldenRecord {
 	dropped, standard := ns, ns
 	dropped.Removal = record.NamespaceRemoval{Since: 77, AtMs: 2000, Step: record.RemoveByPrefix, Found: record.FoundProducers, After: []byte("k")}
 	standard.Cfg.ID = 0
-	ageKey := cloneKey(m.keys.NamespaceAge(300, record.AppendU32(record.AppendU64(record.AppendU64(nil, 1000), 77), 1)))
+	ageKey := state.CloneKey(m.state.Keys.NamespaceAge(300, record.AppendU32(record.AppendU64(record.AppendU64(nil, 1000), 77), 1)))
 	commands := entry(1, func(e *EntryBuilder) { e.AddSetNamespace(&cfg); e.AddDropNamespace(300); e.AddNamespaceUsage(300, 9) })
 	return []goldenRecord{
 		{"value/namespace", ns.Append(nil)},
 		{"value/namespace-dropped", dropped.Append(nil)},
 		{"value/namespace-default", standard.Append(nil)},
 		{"value/shared-bucket", (&record.Bucket{ClassMs: minute, StartMs: 1, EndMs: 2, UntilMs: 3}).AppendShared(nil)},
-		{"key/namespace", cloneKey(m.keys.Namespace(300))},
+		{"key/namespace", state.CloneKey(m.state.Keys.Namespace(300))},
 		{"key/namespace-age", ageKey},
-		{"key/age-order", cloneKey(m.keys.AgeOrder(ageKey))},
-		{"key/shared-bucket", cloneKey(m.keys.SharedBucket(200))},
-		{"key/repository", cloneKey(m.keys.Repo(cfg.ID.Qualify("r")))},
+		{"key/age-order", state.CloneKey(m.state.Keys.AgeOrder(ageKey))},
+		{"key/shared-bucket", state.CloneKey(m.state.Keys.SharedBucket(200))},
+		{"key/repository", state.CloneKey(m.state.Keys.Repo(cfg.ID.Qualify("r")))},
 		{"commands", commands[envelope.Size:]},
 	}
 }
@@ -57,7 +58,7 @@ func TestNamespaceGoldenBytes(t *testing.T) {
 
 func TestNamespaceRecordsRoundTrip(t *testing.T) {
 	for _, x := range namespaceRecords()[:3] {
-		var ns namespaceState
+		var ns state.Namespace
 		testkit.Equal(t, x.name, ns.Decode(x.bytes), nil)
 		testkit.Equal(t, x.name, ns.Append(nil), x.bytes)
 		for n := range x.bytes {
@@ -70,12 +71,14 @@ func TestNamespaceRecordsRoundTrip(t *testing.T) {
 
 func TestDamagedNamespaceRecordsStopTheStart(t *testing.T) {
 	for name, damage := range map[string]func(*Machine, *memState){
-		"namespace":         func(m *Machine, s *memState) { s.set(m.keys.Namespace(nsA), []byte{record.Version1, 1}) },
-		"under another key": func(m *Machine, s *memState) { s.set(m.keys.Namespace(nsB), m.namespace(nsA).Append(nil)) },
-		"group without it":  func(m *Machine, s *memState) { s.delete(m.keys.Namespace(nsA)) },
-		"bucket":            func(m *Machine, s *memState) { s.set(m.keys.SharedBucket(0), []byte{record.Version1, 0, 0, 0, 0}) },
+		"namespace":         func(m *Machine, s *memState) { s.set(m.state.Keys.Namespace(nsA), []byte{record.Version1, 1}) },
+		"under another key": func(m *Machine, s *memState) { s.set(m.state.Keys.Namespace(nsB), m.state.Namespace(nsA).Append(nil)) },
+		"group without it":  func(m *Machine, s *memState) { s.delete(m.state.Keys.Namespace(nsA)) },
+		"bucket": func(m *Machine, s *memState) {
+			s.set(m.state.Keys.SharedBucket(0), []byte{record.Version1, 0, 0, 0, 0})
+		},
 		"bucket's short key": func(m *Machine, s *memState) {
-			s.set(m.keys.Table(record.TableSharedBucket), []byte{record.Version1, 1, 0, 0, 0})
+			s.set(m.state.Keys.Table(record.TableSharedBucket), []byte{record.Version1, 1, 0, 0, 0})
 		},
 	} {
 		rep := replicaWithNamespaces(t, 1)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
@@ -17,10 +18,8 @@ import (
 // are refused, and the namespace's groups are dropped. Remove commands then delete the groups'
 // records, the repositories, all other records, and last the namespace's own record.
 
-func (ns *namespaceState) isDropped() bool { return ns.Removal.Since != 0 }
-
-// compareDropped defines the sort order of View.droppedNamespaces.
-func compareDropped(a, b *namespaceState) int {
+// compareDropped defines the sort order of state.Partition.DroppedNamespaces.
+func compareDropped(a, b *state.Namespace) int {
 	return cmp.Or(cmp.Compare(a.Removal.Since, b.Removal.Since), cmp.Compare(a.Cfg.ID, b.Cfg.ID))
 }
 
@@ -30,7 +29,7 @@ func (m *Machine) applyDropNamespace(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode deletion of a namespace: %w", d.Err())
 	}
-	ns := m.namespace(id)
+	ns := m.state.Namespace(id)
 	if ns == nil || id == namespace.Default {
 		return nil
 	}
@@ -38,12 +37,12 @@ func (m *Machine) applyDropNamespace(body []byte) error {
 		return err
 	}
 	m.flushAgeIndex()
-	ns.Removal, m.settingsIndex = record.NamespaceRemoval{Since: m.index, AtMs: m.logTimeMs}, m.index
-	for _, g := range ns.groups {
+	ns.Removal, m.state.SettingsIndex = record.NamespaceRemoval{Since: m.index, AtMs: m.state.LogTimeMs}, m.index
+	for _, g := range ns.Groups {
 		m.dropGroup(g)
 	}
-	at, _ := slices.BinarySearchFunc(m.droppedNamespaces, ns, compareDropped)
-	m.droppedNamespaces = slices.Insert(m.droppedNamespaces, at, ns)
+	at, _ := slices.BinarySearchFunc(m.state.DroppedNamespaces, ns, compareDropped)
+	m.state.DroppedNamespaces = slices.Insert(m.state.DroppedNamespaces, at, ns)
 	m.touchNamespace(ns)
 	m.indexNamespace(ns)
 	m.queueKept(id)
@@ -52,8 +51,8 @@ func (m *Machine) applyDropNamespace(body []byte) error {
 
 // removeNamespaces deletes about limit records of dropped namespaces. No deleted group may remain.
 func (m *Machine) removeNamespaces(limit int) error {
-	for limit > 0 && len(m.droppedNamespaces) > 0 {
-		ns := m.droppedNamespaces[0]
+	for limit > 0 && len(m.state.DroppedNamespaces) > 0 {
+		ns := m.state.DroppedNamespaces[0]
 		n, done, err := m.removeNamespaceStep(ns, limit)
 		if err != nil {
 			return err
@@ -67,18 +66,18 @@ func (m *Machine) removeNamespaces(limit int) error {
 		if ns.Removal.Step == record.NamespaceRemoved {
 			*ns.Counts = record.PacketCounts{}
 			m.indexCounts(ns)
-			m.droppedNamespaces = slices.Delete(m.droppedNamespaces, 0, 1)
+			m.state.DroppedNamespaces = slices.Delete(m.state.DroppedNamespaces, 0, 1)
 			m.removedNamespaces = append(m.removedNamespaces, ns.Cfg.ID)
-			m.namespaces.forget(ns.Cfg.ID)
-			delete(m.oldestKeptMs, ns.Cfg.ID)
+			m.state.Namespaces.Forget(ns.Cfg.ID)
+			delete(m.state.OldestKeptMs, ns.Cfg.ID)
 			m.queueKept(ns.Cfg.ID)
-			m.eff.delete(m.keys.Namespace(ns.Cfg.ID))
+			m.eff.delete(m.state.Keys.Namespace(ns.Cfg.ID))
 		}
 	}
 	return nil
 }
 
-func (m *Machine) removeNamespaceStep(ns *namespaceState, limit int) (n int, done bool, err error) {
+func (m *Machine) removeNamespaceStep(ns *state.Namespace, limit int) (n int, done bool, err error) {
 	switch step := ns.Removal.Step; {
 	case step == record.RemoveRepos:
 		return m.removeRepos(ns, limit)
@@ -96,11 +95,11 @@ func (m *Machine) removeNamespaceStep(ns *namespaceState, limit int) (n int, don
 }
 
 // removeChecks deletes a dropped namespace's records from the recheck index, then from the expiry index. The limit counts examined records.
-func (m *Machine) removeChecks(ns *namespaceState, limit int) (n int, done bool, err error) {
+func (m *Machine) removeChecks(ns *state.Namespace, limit int) (n int, done bool, err error) {
 	if done = true; ns.Removal.Found&record.FoundCancellations != 0 {
 		n, done, err = m.removeFromTimeIndex(ns, record.TableRecheck, math.MaxInt64, limit)
 	}
-	if !done || err != nil || !m.levelCostly() || ns.Counts.Accepted == [Priorities]uint64{} {
+	if !done || err != nil || !m.state.LevelCostly() || ns.Counts.Accepted == [Priorities]uint64{} {
 		return n, done, err
 	}
 	k, done, err := m.removeFromTimeIndex(ns, record.TableExpiry, math.MaxInt64, limit-n)
@@ -108,14 +107,14 @@ func (m *Machine) removeChecks(ns *namespaceState, limit int) (n int, done bool,
 }
 
 // removeRepos deletes about limit packets and repositories.
-func (m *Machine) removeRepos(ns *namespaceState, limit int) (n int, done bool, err error) {
+func (m *Machine) removeRepos(ns *state.Namespace, limit int) (n int, done bool, err error) {
 	names, err := m.repoNames(ns.Cfg.ID, ns.Removal.After, limit)
 	if err != nil {
 		return 0, false, err
 	}
 	for _, escaped := range names {
 		name, _, _ := record.SplitRepo(escaped)
-		r, err := m.loadRepo(name)
+		r, err := m.state.LoadRepo(name)
 		if err != nil {
 			return n, false, err
 		}
@@ -134,35 +133,35 @@ func (m *Machine) removeRepos(ns *namespaceState, limit int) (n int, done bool, 
 }
 
 // removeRuns deletes a priority's oldest runs until it has deleted limit packets, or all.
-func (m *Machine) removeRuns(r *repo, priority Priority, limit int) (n int, err error) {
+func (m *Machine) removeRuns(r *state.Repo, priority Priority, limit int) (n int, err error) {
 	s := &r.Priorities[priority]
-	for w := m.iterateRuns(r, nil, priority, s.First); s.Count > 0 && n < limit; {
-		x, err := w.next()
+	for w := m.state.IterateRuns(r, nil, priority, s.First); s.Count > 0 && n < limit; {
+		x, err := w.Next()
 		if err != nil || x == nil {
 			return n, err
 		}
-		var dropped packetTotals
+		var dropped state.PacketTotals
 		for i := x.IndexAbove(s.First - 1); i < len(x.Packets); i++ {
-			dropped.add(&x.Packets[i])
+			dropped.Add(&x.Packets[i])
 			m.dropDeadline(r, priority, &x.Packets[i])
 		}
 		m.dropRun(r, priority, x)
 		m.subtractRetained(r, priority, dropped)
-		n, s.First = n+int(dropped.packets), x.Last()+1
+		n, s.First = n+int(dropped.Packets), x.Last()+1
 	}
 	return n, nil
 }
 
 // deleteRepo deletes a repository's record. It caches an empty repository instead, because the state
 // still has the record until this entry's writes are made.
-func (m *Machine) deleteRepo(r *repo) error {
+func (m *Machine) deleteRepo(r *state.Repo) error {
 	if err := m.storeTouched(); err != nil {
 		return err
 	}
-	m.eff.delete(m.keys.Repo(r.id))
-	r.stored = false // keeps it out of the record cache
-	m.repos.evict(r)
-	m.repos.put(m.repos.allocate(r.filterHash, []byte(r.id)))
+	m.eff.delete(m.state.Keys.Repo(r.ID))
+	r.Stored = false // keeps it out of the record cache
+	m.state.Repos.Evict(r)
+	m.state.Repos.Put(m.state.Repos.Allocate(r.FilterHash, []byte(r.ID)))
 	return nil
 }
 
@@ -172,21 +171,21 @@ func repoTables() []byte {
 }
 
 // keyPrefixes returns the prefixes of the keys that removeByPrefix deletes, in order.
-func (m *Machine) keyPrefixes(ns *namespaceState) [][]byte {
+func (m *Machine) keyPrefixes(ns *state.Namespace) [][]byte {
 	id := ns.Cfg.ID
-	list := [][]byte{cloneKey(m.keys.Fence(id.Qualify(""))), cloneKey(m.keys.NamespaceAge(id, nil)), cloneKey(m.keys.KeptAge(id, 0)[:keptAgePrefix])}
+	list := [][]byte{state.CloneKey(m.state.Keys.Fence(id.Qualify(""))), state.CloneKey(m.state.Keys.NamespaceAge(id, nil)), state.CloneKey(m.state.Keys.KeptAge(id, 0)[:state.KeptAgePrefix])}
 	for _, table := range repoTables() {
-		list = append(list, record.AppendEscapedPrefix(cloneKey(m.keys.Table(table)), id))
+		list = append(list, record.AppendEscapedPrefix(state.CloneKey(m.state.Keys.Table(table)), id))
 	}
-	for b := range m.bucketsOf(ns) {
-		list = append(list, record.AppendEscapedPrefix(cloneKey(m.keys.IDBucket(b.ID)), id))
+	for b := range m.state.BucketsOf(ns) {
+		list = append(list, record.AppendEscapedPrefix(state.CloneKey(m.state.Keys.IDBucket(b.ID)), id))
 	}
 	slices.SortFunc(list, bytes.Compare)
 	return list
 }
 
 // removeByPrefix deletes at most limit records whose keys start with the namespace.
-func (m *Machine) removeByPrefix(ns *namespaceState, limit int) (n int, done bool, err error) {
+func (m *Machine) removeByPrefix(ns *state.Namespace, limit int) (n int, done bool, err error) {
 	for _, prefix := range m.keyPrefixes(ns) {
 		keys, err := m.nextKeys(&ns.Removal, prefix, storage.PrefixEnd(prefix), limit-n)
 		if err != nil {
@@ -202,25 +201,25 @@ func (m *Machine) removeByPrefix(ns *namespaceState, limit int) (n int, done boo
 	return n, true, nil
 }
 
-func (m *Machine) removeNamespaceRecord(ns *namespaceState, key []byte) {
+func (m *Machine) removeNamespaceRecord(ns *state.Namespace, key []byte) {
 	m.eff.delete(key)
 	switch table := key[2]; {
 	case table == record.TableMeta:
-		delete(m.fences, string(key[4:]))
+		delete(m.state.Fences, string(key[4:]))
 	case table == record.TableProducer:
 		ns.Removal.Found |= record.FoundProducers
 	case table == record.TableCancelled, table == record.TableWaitingID:
 		ns.Removal.Found |= record.FoundCancellations
 	case table == record.TableNamespaceAge && len(key) == 7+record.AgeSuffixLen:
-		m.eff.delete(m.keys.AgeOrder(key))
+		m.eff.delete(m.state.Keys.AgeOrder(key))
 	}
 }
 
 // removeFromTimeIndex examines at most limit records of a time index up to until, whose keys continue
 // with a repository. It deletes those of the namespace.
-func (m *Machine) removeFromTimeIndex(ns *namespaceState, table byte, until int64, limit int) (n int, done bool, err error) {
-	lower := cloneKey(record.AppendU64(m.keys.Table(table), uint64(max(m.keys.TimeFloors[table], 0))))
-	keys, err := m.nextKeys(&ns.Removal, lower, cloneKey(record.AppendU64(m.keys.Table(table), uint64(until)+1)), limit)
+func (m *Machine) removeFromTimeIndex(ns *state.Namespace, table byte, until int64, limit int) (n int, done bool, err error) {
+	lower := state.CloneKey(record.AppendU64(m.state.Keys.Table(table), uint64(max(m.state.Keys.TimeFloors[table], 0))))
+	keys, err := m.nextKeys(&ns.Removal, lower, state.CloneKey(record.AppendU64(m.state.Keys.Table(table), uint64(until)+1)), limit)
 	prefix := record.AppendEscapedPrefix(nil, ns.Cfg.ID)
 	nameAt := 3 + 8
 	if table == record.TableExpiry {
@@ -245,7 +244,7 @@ func (m *Machine) nextKeys(x *record.NamespaceRemoval, lower, upper []byte, limi
 	if bytes.Compare(lower, upper) >= 0 {
 		return nil, nil
 	}
-	keys, err = m.listKeys(lower, upper, limit)
+	keys, err = m.state.ListKeys(lower, upper, limit)
 	if err != nil || len(keys) == 0 {
 		return nil, err
 	}

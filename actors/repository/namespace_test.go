@@ -162,7 +162,7 @@ func TestFencesBelongToTheirNamespace(t *testing.T) {
 	c := namespacedCluster(t, Limits{}, Limits{})
 	c.do(func(e *EntryBuilder) { e.AddFence([]byte(nsA.Qualify("p")), 5); e.AddFence([]byte("q"), 5) })
 	c.do(func(e *EntryBuilder) { e.AddFence([]byte(namespace.ID(9).Qualify("p")), 5) })
-	testkit.Equal(t, "fences, without that of an unknown namespace", len(c.first().fences), 2)
+	testkit.Equal(t, "fences, without that of an unknown namespace", len(c.first().state.Fences), 2)
 	for id, want := range map[namespace.ID][]Code{namespace.Default: {OK, OK, Fenced}, nsA: {Fenced, Fenced, OK}, nsB: {OK, OK, OK}} {
 		var got []Code
 		for _, producer := range []string{"p", string(ProducerForSpelling([]byte("p"), []byte("R"))), "q"} {
@@ -300,11 +300,11 @@ func TestGroupTTLIsCheckedOnlyWhilePacketsWait(t *testing.T) {
 	c.do(setGroupIn(nsA, 1, func(g *GroupConfig) { g.TimeToLiveMs = minute }))
 	testkit.Equal(t, "backfills", c.first().PendingBackfills(), []GroupID{1})
 	c.do(backfillOf(1, 9))
-	testkit.Equal(t, "busy namespaces while idle", len(c.first().overview.busy), 1)
+	testkit.Equal(t, "busy namespaces while idle", len(c.first().state.Overview.Busy), 1)
 	c.publish(repo, 1)
 	c.checkReplicas(t)
 	c.now += minute
 	testkit.Equal(t, "due", c.dueIn(0).Expire, true)
 	c.do(expireOf(9))
-	testkit.Equal(t, "dead letters, busy namespaces", answer(c.deadSeqs(1), len(c.first().overview.busy)), answer([]Seq{1}, 1))
+	testkit.Equal(t, "dead letters, busy namespaces", answer(c.deadSeqs(1), len(c.first().state.Overview.Busy)), answer([]Seq{1}, 1))
 }

@@ -31,7 +31,7 @@ func (m *Machine) applyNext(body []byte, off int) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode next packets: %w", d.Err())
 	}
-	if seq <= m.settled.after || seq > m.settled.through || !m.levelCostly() {
+	if seq <= m.settled.after || seq > m.settled.through || !m.state.LevelCostly() {
 		return nil
 	}
 	results := &m.eff.Results

@@ -5,14 +5,15 @@ import (
 	"encoding/binary"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/storage"
 )
 
 // applyOrderPolicy skips, blocks or parks a lane whose head has just become a dead letter.
-func (m *Machine) applyOrderPolicy(g *group, r *repo, l *lane, seq Seq) error {
+func (m *Machine) applyOrderPolicy(g *state.Group, r *state.Repo, l *state.Lane, seq Seq) error {
 	switch g.Cfg.OrderPolicy {
 	case OrderBlock: // the cursor stays below the dead letter
-		l.BlockedSeq, l.BlockedPriority, l.dirty = seq, l.LeasePriority, true
+		l.BlockedSeq, l.BlockedPriority, l.Dirty = seq, l.LeasePriority, true
 		m.touchLane(g, r, l)
 		return nil
 	case OrderPark:
@@ -30,9 +31,9 @@ const parkAtOnce = 16
 
 // startParking turns all packets that now wait in the lane into dead letters: parkAtOnce of them
 // here, the others in later park commands.
-func (m *Machine) startParking(g *group, r *repo, l *lane) error {
-	l.ParkThrough, l.dirty = r.LastSeq, true
-	m.eff.set(m.keys.Parking(g.Cfg.ID, r.id), nil)
+func (m *Machine) startParking(g *state.Group, r *state.Repo, l *state.Lane) error {
+	l.ParkThrough, l.Dirty = r.LastSeq, true
+	m.eff.set(m.state.Keys.Parking(g.Cfg.ID, r.ID), nil)
 	m.touchLane(g, r, l)
 	_, err := m.parkLane(g, r, l, parkAtOnce)
 	return err
@@ -40,9 +41,9 @@ func (m *Machine) startParking(g *group, r *repo, l *lane) error {
 
 // applyPark continues to park or unblock lanes, for at most limit packets.
 func (m *Machine) applyPark(limit int) error {
-	lower := bytes.Clone(m.keys.Table(record.TableParking))
+	lower := bytes.Clone(m.state.Keys.Table(record.TableParking))
 	var keys [][]byte
-	err := m.keys.ParkingFloor.Scan(m.scan, lower, lower, storage.PrefixEnd(lower), func(k, _ []byte) bool {
+	err := m.state.Keys.ParkingFloor.Scan(m.state.Scan, lower, lower, storage.PrefixEnd(lower), func(k, _ []byte) bool {
 		keys = append(keys, bytes.Clone(k))
 		return len(keys) < limit
 	})
@@ -63,10 +64,10 @@ func (m *Machine) applyPark(limit int) error {
 // runParkingTask continues the task that is stored under the given key of the parking table. It returns the amount of work done.
 func (m *Machine) runParkingTask(key []byte, limit int) (n int, err error) {
 	name, rest, ok := record.SplitRepo(key[7:])
-	g := m.group(GroupID(binary.BigEndian.Uint32(key[3:])))
+	g := m.state.Group(GroupID(binary.BigEndian.Uint32(key[3:])))
 	switch {
 	case !ok || len(rest) != 0:
-		return 0, corrupt(key, "parking table")
+		return 0, state.Corrupt(key, "parking table")
 	case g == nil: // the group was deleted; its removal deletes the packets
 		m.eff.delete(key)
 		return 1, nil
@@ -81,10 +82,10 @@ func (m *Machine) runParkingTask(key []byte, limit int) (n int, err error) {
 }
 
 // parkLane turns at most limit packets of a lane that is being parked into dead letters.
-func (m *Machine) parkLane(g *group, r *repo, l *lane, limit int) (n int, err error) {
+func (m *Machine) parkLane(g *state.Group, r *state.Repo, l *state.Lane, limit int) (n int, err error) {
 	for priority := range Priority(Priorities) {
 		for {
-			x, err := m.nextWaiting(g, r, l, priority, l.Cursors[priority])
+			x, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])
 			if err != nil {
 				return n, err
 			}
@@ -104,9 +105,9 @@ func (m *Machine) parkLane(g *group, r *repo, l *lane, limit int) (n int, err er
 	return n, nil
 }
 
-func (m *Machine) endParking(g *group, r *repo, l *lane) {
-	l.ParkThrough, l.dirty = 0, true
-	m.eff.delete(m.keys.Parking(g.Cfg.ID, r.id))
+func (m *Machine) endParking(g *state.Group, r *state.Repo, l *state.Lane) {
+	l.ParkThrough, l.Dirty = 0, true
+	m.eff.delete(m.state.Keys.Parking(g.Cfg.ID, r.ID))
 	m.touchLane(g, r, l)
 }
 
@@ -118,22 +119,22 @@ func (m *Machine) endParking(g *group, r *repo, l *lane) {
 // scheduleUnblocking creates these tasks when the partition reaches LevelCorrected. Below that
 // level, a change of policy leaves blocked lanes blocked.
 func (m *Machine) scheduleUnblocking() {
-	for _, g := range m.defaultNamespace.groups { // no other namespace exists below that level
+	for _, g := range m.state.DefaultNamespace.Groups { // no other namespace exists below that level
 		if g.Cfg.OrderPolicy != OrderBlock && g.Dead > 0 {
-			m.eff.set(m.keys.Parking(g.Cfg.ID, ""), nil)
+			m.eff.set(m.state.Keys.Parking(g.Cfg.ID, ""), nil)
 		}
 	}
 }
 
 // unblockLanes visits at most limit repositories with dead letters and unblocks their lanes. key is
 // the task's key. n is at least 1.
-func (m *Machine) unblockLanes(g *group, key []byte, limit int) (n int, err error) {
-	from, _, err := m.get(key)
+func (m *Machine) unblockLanes(g *state.Group, key []byte, limit int) (n int, err error) {
+	from, _, err := m.state.Get(key)
 	if err != nil {
 		return 0, err
 	}
 	from = bytes.Clone(from)
-	prefix := m.keys.GroupPrefix(record.TableDead, g.Cfg.ID)
+	prefix := m.state.Keys.GroupPrefix(record.TableDead, g.Cfg.ID)
 	for ; n < limit; n++ {
 		var name []byte
 		if g.Cfg.OrderPolicy != OrderBlock { // if the policy is block again, the task ends
@@ -157,25 +158,25 @@ func (m *Machine) unblockLanes(g *group, key []byte, limit int) (n int, err erro
 // nextRepoWithDead returns the first repository that has a dead letter key at or above prefix+from,
 // within prefix. It returns nil if there is none.
 func (m *Machine) nextRepoWithDead(prefix, from []byte) (name []byte, err error) {
-	keys, err := m.listKeys(append(bytes.Clone(prefix), from...), storage.PrefixEnd(prefix), 1)
+	keys, err := m.state.ListKeys(append(bytes.Clone(prefix), from...), storage.PrefixEnd(prefix), 1)
 	if len(keys) == 0 {
 		return nil, err
 	}
 	name, _, ok := record.SplitRepo(keys[0][len(prefix):])
 	if !ok {
-		return nil, corrupt(keys[0], "dead letter")
+		return nil, state.Corrupt(keys[0], "dead letter")
 	}
 	return name, err
 }
 
 // unblockLane applies the group's current order policy to a blocked lane.
-func (m *Machine) unblockLane(g *group, name []byte) error {
+func (m *Machine) unblockLane(g *state.Group, name []byte) error {
 	r, l, err := m.loadFreedLane(g, name)
 	if err != nil || l.BlockedSeq == 0 {
 		return err
 	}
 	seq := l.BlockedSeq
-	l.BlockedSeq, l.dirty = 0, true
+	l.BlockedSeq, l.Dirty = 0, true
 	if err := m.advanceCursor(g, r, l, l.BlockedPriority, seq); err != nil || g.Cfg.OrderPolicy != OrderPark {
 		return err
 	}

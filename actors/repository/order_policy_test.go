@@ -17,7 +17,7 @@ func (c *testCluster) reorder(p OrderPolicy) {
 	c.t.Helper()
 	c.do(func(e *EntryBuilder) {
 		g := DefaultGroupConfig("g1")
-		g.ID, g.Version, g.OrderPolicy = 1, c.first().group(1).Cfg.Version+1, p
+		g.ID, g.Version, g.OrderPolicy = 1, c.first().state.Group(1).Cfg.Version+1, p
 		e.AddSetGroup(&g)
 	})
 }

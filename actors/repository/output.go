@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 )
 
@@ -67,28 +68,28 @@ func (m *Machine) applyOutput(body []byte) error {
 }
 
 func (m *Machine) writeOutput(w *OutputWrite) (OutputOutcome, error) {
-	g := m.group(w.Group)
+	g := m.state.Group(w.Group)
 	if g == nil {
 		return OutputOutcome{Code: UnknownGroup}, nil
 	}
 	r, l, err := m.loadLeasedLane(g, w.Repo, w.Token)
-	if l == nil || !l.leaseCovers(l.LeasePriority, w.Seq) {
+	if l == nil || !l.LeaseCovers(l.LeasePriority, w.Seq) {
 		return OutputOutcome{Code: Stale}, err
 	}
-	p, err := m.nextWaiting(g, r, l, l.LeasePriority, w.Seq-1)
+	p, err := m.state.NextWaiting(g, r, l, l.LeasePriority, w.Seq-1)
 	if err != nil || p.Info.Seq != w.Seq {
 		return OutputOutcome{Code: Stale}, err
 	}
-	o := packetOutput{m: m, g: g.Cfg.ID, repo: r.id, seq: publishedSeqOf(&p)}
+	o := packetOutput{m: m, g: g.Cfg.ID, repo: r.ID, seq: publishedSeqOf(&p)}
 	found, err := o.load()
 	if err != nil || w.Offset > o.Size && !o.Truncated {
 		return OutputOutcome{Code: Gap, Size: o.Size}, err
 	}
 	if !found {
 		o.restart(l, w.Seq)
-		o.TTLMs, o.ID = cmp.Or(g.Cfg.ResultTTL(w.Kind), m.cfg.ResultTTLMs), m.hashID(w.ID)
-		m.eff.set(m.keys.Expiry(m.logTimeMs+int64(o.TTLMs), o.g, o.repo, o.seq), nil)
-		l.OutputThrough, l.dirty = max(l.OutputThrough, o.seq), true
+		o.TTLMs, o.ID = cmp.Or(g.Cfg.ResultTTL(w.Kind), m.state.Cfg.ResultTTLMs), m.state.HashID(w.ID)
+		m.eff.set(m.state.Keys.Expiry(m.state.LogTimeMs+int64(o.TTLMs), o.g, o.repo, o.seq), nil)
+		l.OutputThrough, l.Dirty = max(l.OutputThrough, o.seq), true
 		m.touchLane(g, r, l)
 	}
 	if w.Offset+uint64(len(w.Data)) > o.Size && !o.Truncated {
@@ -112,19 +113,19 @@ type packetOutput struct {
 }
 
 func (o *packetOutput) load() (found bool, err error) {
-	return o.m.getRecord(o.m.keys.Output(o.g, o.repo, o.seq), o.Decode)
+	return o.m.state.GetRecord(o.m.state.Keys.Output(o.g, o.repo, o.seq), o.Decode)
 }
 
 // store writes the output's record, and restarts its time to live.
 func (o *packetOutput) store() {
 	m := o.m
-	o.UntilMs = m.logTimeMs + int64(o.TTLMs)
+	o.UntilMs = m.state.LogTimeMs + int64(o.TTLMs)
 	m.vbuf = o.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Output(o.g, o.repo, o.seq), m.vbuf)
+	m.eff.set(m.state.Keys.Output(o.g, o.repo, o.seq), m.vbuf)
 }
 
 // restart empties the output, and assigns it to the packet's attempt under the lane's current lease.
-func (o *packetOutput) restart(l *lane, seq Seq) {
+func (o *packetOutput) restart(l *state.Lane, seq Seq) {
 	o.deletePages()
 	o.Output = record.Output{Run: l.Token, Attempt: max(l.Heads[l.LeasePriority].ForPacket(seq).Attempts, 1), TTLMs: o.TTLMs, ID: o.ID}
 }
@@ -135,12 +136,12 @@ func (o *packetOutput) append(data []byte) error {
 		data, o.Truncated = data[:room], true
 	}
 	for len(data) > 0 {
-		key, filled := m.keys.OutputPage(o.g, o.repo, o.seq, uint32(o.Size/record.OutputPageBytes)), int(o.Size%record.OutputPageBytes)
+		key, filled := m.state.Keys.OutputPage(o.g, o.repo, o.seq, uint32(o.Size/record.OutputPageBytes)), int(o.Size%record.OutputPageBytes)
 		var page []byte
 		if filled > 0 {
 			var err error
-			if page, _, err = m.get(key); err != nil || len(page) != filled {
-				return cmp.Or(err, corrupt(key, "page of output"))
+			if page, _, err = m.state.Get(key); err != nil || len(page) != filled {
+				return cmp.Or(err, state.Corrupt(key, "page of output"))
 			}
 		}
 		n := min(len(data), record.OutputPageBytes-filled)
@@ -153,22 +154,22 @@ func (o *packetOutput) append(data []byte) error {
 
 func (o *packetOutput) deletePages() {
 	for page := range o.Pages() {
-		o.m.eff.delete(o.m.keys.OutputPage(o.g, o.repo, o.seq, page))
+		o.m.eff.delete(o.m.state.Keys.OutputPage(o.g, o.repo, o.seq, page))
 	}
 }
 
 func (o *packetOutput) delete() {
 	o.deletePages()
-	o.m.eff.delete(o.m.keys.Output(o.g, o.repo, o.seq))
+	o.m.eff.delete(o.m.state.Keys.Output(o.g, o.repo, o.seq))
 }
 
 // renewLeasedOutputs restarts the time to live of the leased packets' outputs, so that the time counts from
 // the settlement, as for a result. Directly after a grant it also empties the outputs, so that readers notice
 // the new attempt even if the worker writes nothing.
-func (m *Machine) renewLeasedOutputs(g *group, r *repo, l *lane) error {
-	list, err := m.listWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, maxLimit)
+func (m *Machine) renewLeasedOutputs(g *state.Group, r *state.Repo, l *state.Lane) error {
+	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
 	for i := 0; i < len(list) && list[i].Info.Seq <= l.LeaseLast && err == nil; i++ { // the list may include redriven packets beyond the lease
-		o := packetOutput{m: m, g: g.Cfg.ID, repo: r.id, seq: publishedSeqOf(&list[i])}
+		o := packetOutput{m: m, g: g.Cfg.ID, repo: r.ID, seq: publishedSeqOf(&list[i])}
 		if o.seq > l.OutputThrough {
 			continue
 		}
@@ -186,18 +187,18 @@ func (m *Machine) renewLeasedOutputs(g *group, r *repo, l *lane) error {
 
 // expireOutput deletes a packet's output if the output has expired. Otherwise it returns the time of the next
 // check. The output is kept while the packet waits.
-func (m *Machine) expireOutput(g *group, name []byte, seq Seq) (againMs int64, err error) {
+func (m *Machine) expireOutput(g *state.Group, name []byte, seq Seq) (againMs int64, err error) {
 	o := packetOutput{m: m, g: g.Cfg.ID, repo: string(name), seq: seq}
-	if found, err := o.load(); !found || o.UntilMs > m.logTimeMs {
+	if found, err := o.load(); !found || o.UntilMs > m.state.LogTimeMs {
 		return o.UntilMs, err
 	}
-	r, l, err := m.loadRepoLane(g, name)
+	r, l, err := m.state.LoadRepoLane(g, name)
 	if err != nil {
 		return 0, err
 	}
 	status := PacketStatus{Seq: seq}
-	if err := m.waitingStatus(g, r, l, &status); err != nil || status.State == StateWaiting {
-		return m.logTimeMs + int64(o.TTLMs), err
+	if err := m.state.WaitingStatus(g, r, l, &status); err != nil || status.State == StateWaiting {
+		return m.state.LogTimeMs + int64(o.TTLMs), err
 	}
 	o.delete()
 	return 0, nil

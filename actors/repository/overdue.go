@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
@@ -54,18 +55,18 @@ func (o *RetentionPreview) CountRecord(key, value []byte) ([]byte, error) {
 			err = r.Inline.Each(func(x *record.InlineRun) bool { o.countPackets(key, x.AcceptedMs, 1); return true })
 		}
 		if err != nil {
-			return nil, corrupt(key, err.Error())
+			return nil, state.Corrupt(key, err.Error())
 		}
 	case record.TableRun:
 		var x record.Run
 		if err := x.Decode(value); err != nil {
-			return nil, corrupt(key, err.Error())
+			return nil, state.Corrupt(key, err.Error())
 		}
 		o.countPackets(key, x.AcceptedMs, len(x.Packets))
 	case record.TableNamespace:
-		var ns namespaceState
+		var ns state.Namespace
 		if err := ns.Decode(value); err != nil {
-			return nil, corrupt(key, err.Error())
+			return nil, state.Corrupt(key, err.Error())
 		}
 		o.recount(&ns)
 	case record.TableDeadAge:
@@ -97,14 +98,14 @@ func (o *RetentionPreview) countPackets(key []byte, acceptedMs int64, n int) {
 
 // recount counts a namespace's packets by its own retention, to the minute. Those of a dropped
 // namespace do not count.
-func (o *RetentionPreview) recount(ns *namespaceState) {
+func (o *RetentionPreview) recount(ns *state.Namespace) {
 	x := o.ages[ns.Cfg.ID]
-	if x == nil || ns.Cfg.RetentionMs == 0 && !ns.isDropped() {
+	if x == nil || ns.Cfg.RetentionMs == 0 && !ns.IsDropped() {
 		return
 	}
 	o.Packets -= x.counted
 	for minutes, n := range x.byMinutes {
-		if minutes*minute > int64(ns.Cfg.RetentionMs) && !ns.isDropped() {
+		if minutes*minute > int64(ns.Cfg.RetentionMs) && !ns.IsDropped() {
 			o.Packets += n
 		}
 	}
@@ -113,7 +114,7 @@ func (o *RetentionPreview) recount(ns *namespaceState) {
 func (o *RetentionPreview) readConfig(key, value []byte) ([]byte, error) {
 	var c Config
 	if err := c.Decode(value); err != nil {
-		return nil, corrupt(key, err.Error())
+		return nil, state.Corrupt(key, err.Error())
 	}
 	if o.KeepMs != 0 {
 		c.RetentionMs, c.DeadRetentionMs = o.KeepMs, max(c.DeadRetentionMs, o.KeepMs)

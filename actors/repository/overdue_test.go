@@ -1,8 +1,6 @@
 package repository
 
-import (
-	"testing"
-)
+import "testing"
 
 // TestOverdue checks that the counts match what a partition restored from the copy really loses,
 // unless its retention is raised.

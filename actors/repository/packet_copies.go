@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -31,16 +32,16 @@ type packetCopy struct {
 func (p *packetCopies) addSeqs(list ...Seq) {
 	for _, seq := range list {
 		if seq != 0 {
-			p.seqs = insertSorted(p.seqs, seq)
+			p.seqs = state.InsertSorted(p.seqs, seq)
 		}
 	}
 }
 
 // findCopies finds the records of the packet that has or had the sequence seq. ref locates its
 // payload, or is zero. The payload table lists all dead letters and redriven packets of a payload.
-func (m *Machine) findCopies(r *repo, seq Seq, ref Ref) (p packetCopies, err error) {
+func (m *Machine) findCopies(r *state.Repo, seq Seq, ref Ref) (p packetCopies, err error) {
 	p.seq, p.seqs = seq, []Seq{seq}
-	if p.published, p.priority, err = m.findPublished(r, seq); err != nil {
+	if p.published, p.priority, err = m.state.FindPublished(r, seq); err != nil {
 		return p, err
 	}
 	if ref = cmp.Or(p.published.Ref, ref); ref == (Ref{}) {
@@ -59,20 +60,20 @@ func (m *Machine) findCopies(r *repo, seq Seq, ref Ref) (p packetCopies, err err
 		}
 	}
 	if p.seq = p.seqs[0]; p.seq != seq { // a redrive only raises the sequence
-		p.published, p.priority, err = m.findPublished(r, p.seq)
+		p.published, p.priority, err = m.state.FindPublished(r, p.seq)
 	}
 	return p, err
 }
 
 // findMovedPayload returns the payload of a dead letter or redriven packet that has or had the
 // sequence seq, or the zero Ref.
-func (m *Machine) findMovedPayload(r *repo, seq Seq) (ref Ref, err error) {
+func (m *Machine) findMovedPayload(r *state.Repo, seq Seq) (ref Ref, err error) {
 	for _, g := range m.groupsWithRecords(r) {
-		if x, err := m.searchDead(m.scan, g, r.id, seq, maxRedrivenSearched); err != nil || x.Seq != 0 {
+		if x, err := m.state.SearchDead(m.state.Scan, g, r.ID, seq, state.MaxRedrivenSearched); err != nil || x.Seq != 0 {
 			return x.Ref, err
 		}
 		for priority := range Priority(Priorities) {
-			list, err := m.listRedriven(g, r, priority, seq-1, maxRedrivenSearched)
+			list, err := m.state.ListRedriven(g, r, priority, seq-1, state.MaxRedrivenSearched)
 			if err != nil {
 				return ref, err
 			}
@@ -88,11 +89,11 @@ func (m *Machine) findMovedPayload(r *repo, seq Seq) (ref Ref, err error) {
 
 // groupsWithRecords returns the groups of a repository's namespace, including deleted ones whose
 // records are still being removed.
-func (m *Machine) groupsWithRecords(r *repo) []*group {
-	ns := m.namespaceOf(r)
-	list := slices.Clone(ns.groups)
-	for _, g := range m.deletedGroups {
-		if g.ns == ns {
+func (m *Machine) groupsWithRecords(r *state.Repo) []*state.Group {
+	ns := m.state.NamespaceOf(r)
+	list := slices.Clone(ns.Groups)
+	for _, g := range m.state.DeletedGroups {
+		if g.Namespace == ns {
 			list = append(list, g)
 		}
 	}
@@ -101,9 +102,9 @@ func (m *Machine) groupsWithRecords(r *repo) []*group {
 
 // listCopies reads the repository's dead letters and redriven packets that refer to a payload. Each
 // group has at most one of either.
-func (m *Machine) listCopies(r *repo, ref *Ref) (list []packetCopy, err error) {
-	prefix := m.keys.PayloadPrefix(ref)
-	keys, err := m.listKeys(prefix, storage.PrefixEnd(prefix), math.MaxInt)
+func (m *Machine) listCopies(r *state.Repo, ref *Ref) (list []packetCopy, err error) {
+	prefix := m.state.Keys.PayloadPrefix(ref)
+	keys, err := m.state.ListKeys(prefix, storage.PrefixEnd(prefix), math.MaxInt)
 	if err != nil {
 		return nil, err
 	}
@@ -111,16 +112,16 @@ func (m *Machine) listCopies(r *repo, ref *Ref) (list []packetCopy, err error) {
 		k := key[len(prefix):] // the owner, the group, the repository and the sequence
 		name, seq, ok := record.SplitSeq(k[min(5, len(k)):])
 		if !ok {
-			return nil, corrupt(key, "payload table")
+			return nil, state.Corrupt(key, "payload table")
 		}
-		if string(name) != r.id {
+		if string(name) != r.ID {
 			continue // the proposer's Ref was wrong
 		}
 		c := packetCopy{group: GroupID(binary.BigEndian.Uint32(k[1:])), seq: seq}
 		if ok, err = m.loadCopy(r, &c, k[0]); err != nil {
 			return nil, err
 		} else if !ok {
-			return nil, corrupt(key, "payload reference without its record")
+			return nil, state.Corrupt(key, "payload reference without its record")
 		}
 		list = append(list, c)
 	}
@@ -128,15 +129,15 @@ func (m *Machine) listCopies(r *repo, ref *Ref) (list []packetCopy, err error) {
 }
 
 // loadCopy reads the record of c. owner is record.PayloadDead or record.PayloadRedriven.
-func (m *Machine) loadCopy(r *repo, c *packetCopy, owner byte) (found bool, err error) {
+func (m *Machine) loadCopy(r *state.Repo, c *packetCopy, owner byte) (found bool, err error) {
 	if owner == record.PayloadDead {
-		dead, found, err := m.loadDead(c.group, r.id, c.seq)
+		dead, found, err := m.state.LoadDead(c.group, r.ID, c.seq)
 		c.dead, c.priority = &dead, dead.Priority
 		return found, err
 	}
 	for priority := range Priority(Priorities) {
 		c.redriven, c.priority = &record.Redriven{Seq: c.seq}, priority
-		if found, err := m.getRecord(m.keys.Redriven(c.group, r.id, priority, c.seq), c.redriven.Decode); found || err != nil {
+		if found, err := m.state.GetRecord(m.state.Keys.Redriven(c.group, r.ID, priority, c.seq), c.redriven.Decode); found || err != nil {
 			return found, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -85,13 +86,13 @@ func FuzzPatternIndex(f *testing.F) {
 				return 'a' + r%2
 			}, s)
 		}
-		var groups []*group
+		var groups []*state.Group
 		for text := range strings.SplitSeq(narrow(filters), ";") {
-			groups = append(groups, &group{Group: record.Group{Cfg: GroupConfig{ID: GroupID(len(groups)), Filter: Filter{Kinds: strings.Split(text, ",")}}}})
+			groups = append(groups, &state.Group{Group: record.Group{Cfg: GroupConfig{ID: GroupID(len(groups)), Filter: Filter{Kinds: strings.Split(text, ",")}}}})
 		}
-		index := newKindIndex(groups)
+		index := state.NewKindIndex(groups)
 		for name := range strings.SplitSeq(narrow(names), ",") {
-			var want []*group
+			var want []*state.Group
 			for _, g := range groups {
 				takes := g.Cfg.Filter.TakesKind(name)
 				if ValidatePatterns(g.Cfg.Filter.Kinds) == nil && takes != naiveMatch(g.Cfg.Filter.Kinds, name) {
@@ -101,7 +102,7 @@ func FuzzPatternIndex(f *testing.F) {
 					want = append(want, g)
 				}
 			}
-			if got := *index.classOfBytes([]byte(name)); !slices.Equal(got, want) {
+			if got := *index.ClassOfBytes([]byte(name)); !slices.Equal(got, want) {
 				t.Fatalf("%q has %d groups in the index, want %d", name, len(got), len(want))
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/storage"
 )
@@ -15,14 +16,14 @@ import (
 //   - The lane is not granted, so nothing new can start to depend on its cursors.
 //   - freeLane ends a lease, block, parking or back-off that the walk would end later. The mark's own entry
 //     ends a lease. The other states end at the first command that would act on them.
-//   - afterMarks decides whether a packet counts as waiting.
+//   - AfterMarks decides whether a packet counts as waiting.
 //   - A packet that a seek will queue again does not expire before the walk reaches it (see heldExemptionMs).
 
 // skipIfMarked writes a skip record and returns true if a pending mark would skip the packet. Call it before
 // a waiting packet leaves its lane for another reason.
-func (m *Machine) skipIfMarked(g *group, r *repo, l *lane, priority Priority, p *record.Packet) bool {
-	_, skipped := m.afterMarks(g, r, l, priority, p, true)
-	if skipped == 0 || !m.levelInstantMarks() {
+func (m *Machine) skipIfMarked(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, p *record.Packet) bool {
+	_, skipped := m.state.AfterMarks(g, r, l, priority, p, true)
+	if skipped == 0 || !m.state.LevelInstantMarks() {
 		return false
 	}
 	m.storeSkipped(g, r, p, skipped)
@@ -30,13 +31,13 @@ func (m *Machine) skipIfMarked(g *group, r *repo, l *lane, priority Priority, p 
 }
 
 // freeLane ends the lane's lease, block, parking or back-off now, if a pending mark would end it later. Dead letters are kept.
-func (m *Machine) freeLane(g *group, r *repo, l *lane) error {
+func (m *Machine) freeLane(g *state.Group, r *state.Repo, l *state.Lane) error {
 	for priority := range Priority(Priorities) {
 		leased, blocked := l.Token != 0 && l.LeasePriority == priority, l.BlockedSeq != 0 && l.BlockedPriority == priority
 		if !leased && !blocked && l.Heads[priority].Seq == 0 {
 			continue
 		}
-		kind, err := m.restartedBy(g, r, l, priority)
+		kind, err := m.state.RestartedBy(g, r, l, priority)
 		if err != nil {
 			return err
 		}
@@ -49,18 +50,18 @@ func (m *Machine) freeLane(g *group, r *repo, l *lane) error {
 		if blocked {
 			l.BlockedSeq = 0
 		}
-		l.Heads[priority], l.dirty = record.HeadAttempts{}, true
+		l.Heads[priority], l.Dirty = record.HeadAttempts{}, true
 		m.touchLane(g, r, l)
 	}
-	if l.ParkThrough != 0 && m.seekEndsParking(g, r) {
+	if l.ParkThrough != 0 && m.state.SeekEndsParking(g, r) {
 		m.endParking(g, r, l)
 	}
 	return nil
 }
 
 // loadFreedLane loads a repository and the group's lane, and calls freeLane. Commands that act on blocked or parked lanes use it.
-func (m *Machine) loadFreedLane(g *group, name []byte) (r *repo, l *lane, err error) {
-	if r, l, err = m.loadRepoLane(g, name); err != nil || !g.isWalking() || invariant.Broken(invariant.MarkLeavesLane) {
+func (m *Machine) loadFreedLane(g *state.Group, name []byte) (r *state.Repo, l *state.Lane, err error) {
+	if r, l, err = m.state.LoadRepoLane(g, name); err != nil || !g.IsWalking() || invariant.Broken(invariant.MarkLeavesLane) {
 		return r, l, err
 	}
 	return r, l, m.freeLane(g, r, l)
@@ -68,16 +69,16 @@ func (m *Machine) loadFreedLane(g *group, name []byte) (r *repo, l *lane, err er
 
 // freeLeasedLanes revokes the leases that a new mark ends. It cannot wait for the walk, because the leader renews leases
 // without a command and could keep them open. The work is bounded, because the workers' credit limits the number of leases.
-func (m *Machine) freeLeasedLanes(g *group) error {
+func (m *Machine) freeLeasedLanes(g *state.Group) error {
 	if err := m.storeTouched(); err != nil { // the scan must see the leases that this entry has granted
 		return err
 	}
-	prefix := m.keys.GroupPrefix(record.TableLease, g.Cfg.ID)
-	keys, err := m.listKeys(prefix, storage.PrefixEnd(prefix), math.MaxInt)
+	prefix := m.state.Keys.GroupPrefix(record.TableLease, g.Cfg.ID)
+	keys, err := m.state.ListKeys(prefix, storage.PrefixEnd(prefix), math.MaxInt)
 	for i := 0; i < len(keys) && err == nil; i++ {
 		name, _, ok := record.SplitRepo(keys[i][len(prefix):])
 		if !ok {
-			return corrupt(keys[i], "lease key")
+			return state.Corrupt(keys[i], "lease key")
 		}
 		_, _, err = m.loadFreedLane(g, name)
 	}
@@ -86,9 +87,9 @@ func (m *Machine) freeLeasedLanes(g *group) error {
 
 // heldExemptionMs returns for how long a pending seek protects a packet from expiry and retention, or 0. If
 // the packet expired before the walk queued it again, the group would get no dead letter for it.
-func (m *Machine) heldExemptionMs(r *repo, p *record.Packet) int64 {
-	if m.levelInstantMarks() && p.AcceptedMs >= m.namespaceOf(r).heldFromMs(r) {
-		return heldRecheckMs
+func (m *Machine) heldExemptionMs(r *state.Repo, p *record.Packet) int64 {
+	if m.state.LevelInstantMarks() && p.AcceptedMs >= m.state.NamespaceOf(r).HeldFromMs(r) {
+		return state.HeldRecheckMs
 	}
 	return 0
 }

@@ -41,9 +41,9 @@ func (s *repoPrefetcher) step() {
 		return
 	}
 	repo := s.d.Bytes()
-	hash := s.m.hashRepo(repo)
-	s.m.repos.byName.Prefetch(hashtable.Hash(repo))
-	s.m.repos.records.prefetchLocator(hash)
+	hash := s.m.state.HashRepo(repo)
+	s.m.state.Repos.ByName.Prefetch(hashtable.Hash(repo))
+	s.m.state.Repos.Records.PrefetchLocator(hash)
 	s.push(hash)
 	var p commandPacket
 	for n := s.d.Little32(); n > 0 && s.d.Err() == nil; n-- {
@@ -53,7 +53,7 @@ func (s *repoPrefetcher) step() {
 }
 
 func (s *repoPrefetcher) push(hash uint64) {
-	s.m.repos.records.prefetchSlot(s.hashes[(s.n+prefetchDistance)%len(s.hashes)])
+	s.m.state.Repos.Records.PrefetchSlot(s.hashes[(s.n+prefetchDistance)%len(s.hashes)])
 	s.hashes[s.n%len(s.hashes)] = hash
 	s.n++
 }

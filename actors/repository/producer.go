@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/storage"
@@ -17,27 +18,20 @@ import (
 // each accepted or settled packet, and producers that alternate have kilobytes of ranges.
 const maxInlineRanges = 8
 
-func costOf(p *record.Producer) int {
-	if p == nil {
-		return producerCost
-	}
-	return p.Charged
-}
-
-// addProducer starts the state of a producer for which loadProducer returned nil.
-func (m *Machine) addProducer(r *repo, id []byte, epoch uint64) *record.Producer {
+// addProducer starts the state of a producer for which LoadProducer returned nil.
+func (m *Machine) addProducer(r *state.Repo, id []byte, epoch uint64) *record.Producer {
 	s := &r.Producers
-	p, _ := s.Get(id) // loadProducer has cached the record, if there is one
+	p, _ := s.Get(id) // LoadProducer has cached the record, if there is one
 	switch {
 	case p != nil: // reuse the expired producer's record
-	case s.Inline == nil || m.idleExpired(s.Inline.SeenMs, m.logTimeMs):
+	case s.Inline == nil || m.state.IdleExpired(s.Inline.SeenMs, m.state.LogTimeMs):
 		p = &s.InlineStorage
-		s.InlineName, s.Inline = m.producerName(id), p
+		s.InlineName, s.Inline = m.state.ProducerName(id), p
 	default:
 		p = &record.Producer{}
-		s.SetOther(m.producerName(id), p)
+		s.SetOther(m.state.ProducerName(id), p)
 		m.touchRepo(r) // the repository's record must be stored, because it contains HasOthers
-		m.eff.set(m.keys.IdleProducer(m.logTimeMs, r.id, id), nil)
+		m.eff.set(m.state.Keys.IdleProducer(m.state.LogTimeMs, r.ID, id), nil)
 	}
 	p.Epoch, p.Last, p.Ranges = epoch, 0, p.Ranges[:0]
 	return p
@@ -45,48 +39,48 @@ func (m *Machine) addProducer(r *repo, id []byte, epoch uint64) *record.Producer
 
 // storeProducer writes a changed producer. The inline producer is written with its repository,
 // until it has too many ranges and gets its own record.
-func (m *Machine) storeProducer(r *repo, id []byte, p *record.Producer) {
-	p.Trim(m.cfg.ProducerWindowItems)
+func (m *Machine) storeProducer(r *state.Repo, id []byte, p *record.Producer) {
+	p.Trim(m.state.Cfg.ProducerWindowItems)
 	p.Dirty = false
 	if s := &r.Producers; p == s.Inline {
 		m.touchRepo(r)
 		if len(p.Ranges) <= maxInlineRanges {
-			m.chargeProducer(r, p)
+			m.state.ChargeProducer(r, p)
 			return
 		}
 		moved := *p
 		p, s.Inline, s.InlineStorage = &moved, nil, record.Producer{}
-		s.SetOther(m.producerName(id), p)
-		m.eff.set(m.keys.IdleProducer(p.SeenMs, r.id, id), nil)
+		s.SetOther(m.state.ProducerName(id), p)
+		m.eff.set(m.state.Keys.IdleProducer(p.SeenMs, r.ID, id), nil)
 	}
 	m.vbuf = p.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Producer(r.id, id), m.vbuf)
-	m.chargeProducer(r, p)
+	m.eff.set(m.state.Keys.Producer(r.ID, id), m.vbuf)
+	m.state.ChargeProducer(r, p)
 }
 
 // dropProducer deletes a producer's record. It caches the absence, because the state still has the
 // record until this entry's writes are made.
-func (m *Machine) dropProducer(r *repo, id []byte, p *record.Producer) {
-	m.eff.delete(m.keys.Producer(r.id, id))
-	m.repos.charge(r, producerCost-costOf(p))
+func (m *Machine) dropProducer(r *state.Repo, id []byte, p *record.Producer) {
+	m.eff.delete(m.state.Keys.Producer(r.ID, id))
+	m.state.Repos.Charge(r, state.ProducerCost-state.CostOf(p))
 	r.Producers.SetOther(string(id), nil)
 }
 
 // withContentCheck sets ContentDiffers for a duplicate position whose packet has an id. The first
 // reply, which may have been lost, compared the content with that of the id's packet. The repeated
 // reply must say the same.
-func (m *Machine) withContentCheck(r *repo, p *commandPacket, res PublishResult) (PublishResult, error) {
+func (m *Machine) withContentCheck(r *state.Repo, p *commandPacket, res PublishResult) (PublishResult, error) {
 	if res.Code != Duplicate || len(p.id) == 0 {
 		return res, nil
 	}
-	known, found, err := m.findID(r.id, p.id, m.logTimeMs)
+	known, found, err := m.state.FindID(r.ID, p.id, m.state.LogTimeMs)
 	res.ContentDiffers = found && known.Seq == res.Seq && known.CRC != p.contentCRC
 	return res, err
 }
 
-// advancePosition records that the producer's next position got the sequence seq. checkPosition
+// advancePosition records that the producer's next position got the sequence seq. CheckPosition
 // must have passed the packet.
-func (m *Machine) advancePosition(r *repo, p *commandPacket, prod **record.Producer, seq Seq) {
+func (m *Machine) advancePosition(r *state.Repo, p *commandPacket, prod **record.Producer, seq Seq) {
 	x := *prod
 	switch {
 	case x == nil:
@@ -96,7 +90,7 @@ func (m *Machine) advancePosition(r *repo, p *commandPacket, prod **record.Produ
 		x.Epoch, x.Last, x.Ranges = p.epoch, 0, x.Ranges[:0]
 	}
 	x.Advance(seq)
-	x.SeenMs = m.logTimeMs
+	x.SeenMs = m.state.LogTimeMs
 	if !x.Dirty {
 		x.Dirty = true
 		m.advanced = append(m.advanced, advancedProducer{p.producer, x})
@@ -111,7 +105,7 @@ type advancedProducer struct {
 }
 
 // storePositions writes the records of the producers in m.advanced.
-func (m *Machine) storePositions(r *repo) {
+func (m *Machine) storePositions(r *state.Repo) {
 	for i := range m.advanced {
 		x := &m.advanced[i]
 		m.storeProducer(r, x.name, x.p)
@@ -120,20 +114,13 @@ func (m *Machine) storePositions(r *repo) {
 	m.advanced = m.advanced[:0]
 }
 
-// fenceByAge is an element of View.fencesByAge. It is obsolete if the producer has a newer
-// fence.
-type fenceByAge struct {
-	atMs int64
-	name string
-}
-
 func (m *Machine) loadFences() error {
-	prefix := bytes.Clone(m.keys.Meta(record.MetaFence))
-	return scanChecked(m.state.Scan, prefix, storage.PrefixEnd(prefix), func(k, v []byte) (bool, error) {
+	prefix := bytes.Clone(m.state.Keys.Meta(record.MetaFence))
+	return state.ScanChecked(m.state.Reader.Scan, prefix, storage.PrefixEnd(prefix), func(k, v []byte) (bool, error) {
 		var f record.Fence
 		err := f.Decode(v)
 		m.rememberFence(string(k[len(prefix):]), f)
-		return true, corruptIf(k, err)
+		return true, state.CorruptIf(k, err)
 	})
 }
 
@@ -143,43 +130,51 @@ func (m *Machine) applyFence(body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode fence: %w", d.Err())
 	}
-	if m.fences[name].Epoch >= epoch || m.levelManaged() && m.namespace(namespace.Of(name)) == nil {
+	if m.state.Fences[name].Epoch >= epoch || m.state.LevelManaged() && m.state.Namespace(namespace.Of(name)) == nil {
 		return nil
 	}
-	f := record.Fence{Epoch: epoch, AtMs: m.logTimeMs}
+	f := record.Fence{Epoch: epoch, AtMs: m.state.LogTimeMs}
 	m.rememberFence(name, f)
 	m.vbuf = f.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Fence(name), m.vbuf)
+	m.eff.set(m.state.Keys.Fence(name), m.vbuf)
 	return nil
 }
 
-// rememberFence caches a fence. fencesByAge is sorted by time and then by name, so that it has the
+// rememberFence caches a fence. FencesByAge is sorted by time and then by name, so that it has the
 // same order after a restart.
 func (m *Machine) rememberFence(name string, f record.Fence) {
-	m.fences[name] = f
-	mark := fenceByAge{f.AtMs, name}
-	at, _ := slices.BinarySearchFunc(m.fencesByAge, mark, func(a, b fenceByAge) int {
-		return cmp.Or(cmp.Compare(a.atMs, b.atMs), strings.Compare(a.name, b.name))
+	m.state.Fences[name] = f
+	mark := state.FenceByAge{AtMs: f.AtMs, Name: name}
+	at, _ := slices.BinarySearchFunc(m.state.FencesByAge, mark, func(a, b state.FenceByAge) int {
+		return cmp.Or(cmp.Compare(a.AtMs, b.AtMs), strings.Compare(a.Name, b.Name))
 	})
-	m.fencesByAge = slices.Insert(m.fencesByAge, at, mark)
+	m.state.FencesByAge = slices.Insert(m.state.FencesByAge, at, mark)
 }
 
 // dropFences deletes at most limit fences that are older than the producer idle time. Any producer
 // record that they could fence has expired too.
 func (m *Machine) dropFences(limit int) {
 	n := 0
-	for ; n < len(m.fencesByAge) && limit > 0; n++ {
-		mark := m.fencesByAge[n]
-		if m.fences[mark.name].AtMs != mark.atMs {
+	for ; n < len(m.state.FencesByAge) && limit > 0; n++ {
+		mark := m.state.FencesByAge[n]
+		if m.state.Fences[mark.Name].AtMs != mark.AtMs {
 			continue
 		}
-		if !m.idleExpired(mark.atMs, m.logTimeMs) {
+		if !m.state.IdleExpired(mark.AtMs, m.state.LogTimeMs) {
 			break
 		}
-		m.eff.delete(m.keys.Fence(mark.name))
-		delete(m.fences, mark.name)
+		m.eff.delete(m.state.Keys.Fence(mark.Name))
+		delete(m.state.Fences, mark.Name)
 		m.eff.Results.WorkDone++
 		limit--
 	}
-	m.fencesByAge = slices.Delete(m.fencesByAge, 0, n)
+	m.state.FencesByAge = slices.Delete(m.state.FencesByAge, 0, n)
+}
+
+// ProducerForSpelling returns the producer name under which a repository counts packets that were sent to
+// another spelling of its name. A producer numbers its packets from 1 for each spelling. With a
+// shared count, the packets of the second spelling would be mistaken for resends of the first.
+func ProducerForSpelling(producer, spelling []byte) []byte {
+	b := make([]byte, 0, len(producer)+1+len(spelling))
+	return append(append(append(b, producer...), state.SpellingSeparator), spelling...)
 }

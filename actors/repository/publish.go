@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/prefetch"
@@ -67,7 +68,7 @@ func (m *Machine) applyPublish(body []byte, off int, limited bool) error {
 	d := decode.New(body)
 	prefetcher := m.newRepoPrefetcher(body)
 	m.publishGroups.ns = nil
-	transient := len(m.repos.transient)
+	transient := len(m.state.Repos.Transient)
 	for d.More() {
 		prefetcher.step()
 		name := d.Bytes()
@@ -75,12 +76,12 @@ func (m *Machine) applyPublish(body []byte, off int, limited bool) error {
 		if d.Err() != nil {
 			break
 		}
-		r, err := m.loadRepo(name)
+		r, err := m.state.LoadRepo(name)
 		if err != nil {
 			return err
 		}
-		p := repoPublish{m: m, r: r, ns: m.namespaceOf(r), lastStored: r.LastSeq, off: off, limited: limited}
-		p.audience = p.ns.audienceOf(r)
+		p := repoPublish{m: m, r: r, ns: m.state.NamespaceOf(r), lastStored: r.LastSeq, off: off, limited: limited}
+		p.audience = p.ns.AudienceOf(r)
 		m.selectPublishGroups(p.ns)
 		if err := p.applyPackets(&d, int(n)); err != nil {
 			return err
@@ -89,23 +90,23 @@ func (m *Machine) applyPublish(body []byte, off int, limited bool) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode publish: %w", d.Err())
 	}
-	m.repoCacheThrashing = len(m.repos.transient) > transient+prefetchDistance
+	m.repoCacheThrashing = len(m.state.Repos.Transient) > transient+prefetchDistance
 	return nil
 }
 
 // repoPublish applies the packets that one publish command has for one repository.
 type repoPublish struct {
 	m           *Machine
-	r           *repo
-	ns          *namespaceState // nil: unknown
-	audience    *audience       // nil: no group of the namespace has a filter
-	eviction    *eviction       // nil: the backlog was not full
-	lastStored  Seq             // the last sequence in a stored run; later packets are still in m.newRuns
+	r           *state.Repo
+	ns          *state.Namespace // nil: unknown
+	audience    *state.Audience  // nil: no group of the namespace has a filter
+	eviction    *state.Eviction  // nil: the backlog was not full
+	lastStored  Seq              // the last sequence in a stored run; later packets are still in m.newRuns
 	off         int
 	producer    *record.Producer // of the current packet
 	limited     bool
 	anyAccepted bool
-	matched     []*group // groups whose variant a packet has matched
+	matched     []*state.Group // groups whose variant a packet has matched
 }
 
 // packetHeaderBytes is the approximate size of the fields before a packet's payload.
@@ -119,7 +120,7 @@ func prefetchPacket(d *decode.Decoder) {
 
 func (m *Machine) resetNewRuns() {
 	for i := range m.newRuns {
-		m.newRuns[i] = record.Run{Index: m.index, AcceptedMs: m.logTimeMs, Packets: m.newRuns[i].Packets[:0]}
+		m.newRuns[i] = record.Run{Index: m.index, AcceptedMs: m.state.LogTimeMs, Packets: m.newRuns[i].Packets[:0]}
 	}
 }
 
@@ -135,7 +136,7 @@ func (b *repoPublish) applyPackets(d *decode.Decoder, n int) error {
 		prefetchPacket(d)
 		if p.flags&record.PacketHasPosition != 0 && p.flags&record.PacketSameProducer == 0 {
 			var err error
-			if b.producer, err = m.loadProducer(b.r, p.producer); err != nil {
+			if b.producer, err = m.state.LoadProducer(b.r, p.producer); err != nil {
 				return err
 			}
 		}
@@ -168,15 +169,15 @@ func (b *repoPublish) applyPackets(d *decode.Decoder, n int) error {
 // the limits, in that order, and then assigns the next sequence.
 func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 	m, r := b.m, b.r
-	if b.ns == nil || b.ns.isDropped() {
+	if b.ns == nil || b.ns.IsDropped() {
 		return PublishResult{Code: UnknownNamespace}, nil
 	}
-	if p.flags&record.PacketNeedsRepo != 0 && r.LastSeq == 0 && m.levelCorrected() {
+	if p.flags&record.PacketNeedsRepo != 0 && r.LastSeq == 0 && m.state.LevelCorrected() {
 		return PublishResult{Code: NameNotAllowed}, nil
 	}
 	positioned := p.flags&record.PacketHasPosition != 0
 	if positioned {
-		if res, decided := m.checkPosition(b.ns.Cfg.ID, b.producer, p); decided {
+		if res, decided := m.state.CheckPosition(b.ns.Cfg.ID, b.producer, p.producer, p.epoch, p.position); decided {
 			return m.withContentCheck(r, p, res)
 		}
 	}
@@ -193,7 +194,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return PublishResult{Seq: known.Seq, Code: Duplicate, ContentDiffers: known.CRC != p.contentCRC}, nil
 		}
 	}
-	if len(p.payload) == 0 && m.levelCombined() { // the leader removed the payload because it expected a duplicate (View.StripResend)
+	if len(p.payload) == 0 && m.state.LevelCombined() { // the leader removed the payload because it expected a duplicate (View.StripResend)
 		return PublishResult{Code: Void}, nil
 	}
 	if b.isFull(p.size) {
@@ -201,7 +202,7 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return PublishResult{Code: BacklogFull}, err
 		}
 	}
-	if b.limited && !b.ns.hasRoomFor(p.size, b.freed().bytes) {
+	if b.limited && !b.ns.HasRoomFor(p.size, b.freed().Bytes) {
 		return PublishResult{Code: NamespaceFull}, nil
 	}
 	if !b.anyAccepted {
@@ -211,12 +212,12 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		if err := b.storeFilteredLanes(); err != nil {
 			return PublishResult{}, err
 		}
-		if r.LastSeq == 0 && m.isUnordered(r) {
+		if r.LastSeq == 0 && m.state.IsUnordered(r) {
 			m.beginUnordered(r, p.id)
 		}
 		b.anyAccepted = true
 	}
-	r.LastSeq = max(r.LastSeq, seqFloor(m.index)) + 1
+	r.LastSeq = max(r.LastSeq, state.SeqFloor(m.index)) + 1
 	m.addToRun(b.ns, r, p, b.off)
 	b.matchVariants(p.fields)
 	for _, g := range m.publishGroups.newestOnly {
@@ -247,19 +248,19 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 }
 
 // addToRun adds an accepted packet to the new run of its priority, and updates the counters.
-func (m *Machine) addToRun(ns *namespaceState, r *repo, p *commandPacket, off int) {
+func (m *Machine) addToRun(ns *state.Namespace, r *state.Repo, p *commandPacket, off int) {
 	priority := Priority(p.flags & record.PacketPriorityMask)
 	it := record.RunPacket{
 		Seq: r.LastSeq, Offset: uint32(off + p.offset), Length: uint32(len(p.payload)), Saved: uint32(p.size - len(p.payload)), CRC: p.rawCRC,
 		Flags: p.flags &^ (record.PacketPriorityMask | record.PacketSameProducer | record.PacketNeedsRepo),
 	}
 	if p.ttlMs > 0 {
-		it.ExpireMs = m.logTimeMs + int64(p.ttlMs)
-		m.eff.setNew(m.keys.Deadline(it.ExpireMs, r.id, priority, it.Seq), nil)
+		it.ExpireMs = m.state.LogTimeMs + int64(p.ttlMs)
+		m.eff.setNew(m.state.Keys.Deadline(it.ExpireMs, r.ID, priority, it.Seq), nil)
 	}
 	s := &r.Priorities[priority]
 	if p.deliverAfterMs > 0 {
-		it.DeliverAtMs = m.logTimeMs + int64(p.deliverAfterMs)
+		it.DeliverAtMs = m.state.LogTimeMs + int64(p.deliverAfterMs)
 		s.Delayed++
 	}
 	if s.Count == 0 {
@@ -273,7 +274,7 @@ func (m *Machine) addToRun(ns *namespaceState, r *repo, p *commandPacket, off in
 	ns.Counts.Accepted[priority]++
 	m.countsChanged(ns)
 	for _, g := range m.publishGroups.partlyCounted {
-		if !g.receives(m.index, m.logTimeMs) || !g.hasCounted(r.id, priority, it.Seq, m.index) {
+		if !g.Receives(m.index, m.state.LogTimeMs) || !g.HasCounted(r.ID, priority, it.Seq, m.index) {
 			m.subtractWaiting(g, priority, 1)
 		}
 	}
@@ -286,8 +287,8 @@ func (m *Machine) addToRun(ns *namespaceState, r *repo, p *commandPacket, off in
 }
 
 // storeRuns writes the runs that this command has added to a repository.
-func (m *Machine) storeRuns(r *repo) error {
-	m.scratchOwner = runOwner{}
+func (m *Machine) storeRuns(r *state.Repo) error {
+	m.state.ScratchOwner = state.RunOwner{}
 	storeInline := r.Inline.N < maxInlineRuns && uint64(r.Inline.N)+1 == r.RetainedPackets()
 	for priority := range Priority(Priorities) {
 		x := &m.newRuns[priority]
@@ -298,9 +299,9 @@ func (m *Machine) storeRuns(r *repo) error {
 			r.Inline.Add(priority, x)
 		} else {
 			m.vbuf = x.Append(m.vbuf[:0])
-			m.eff.setNew(m.keys.Run(r.id, priority, x.Last()), m.vbuf)
+			m.eff.setNew(m.state.Keys.Run(r.ID, priority, x.Last()), m.vbuf)
 		}
-		m.manifest = record.AppendManifest(m.manifest, r.id, priority, x)
+		m.manifest = record.AppendManifest(m.manifest, r.ID, priority, x)
 	}
 	if r.AgeIndexMs == 0 {
 		m.addToAgeIndex(r)
@@ -320,33 +321,33 @@ func (m *Machine) storeRuns(r *repo) error {
 // publishGroups lists the groups without a filter that a publish command affects. There may be a
 // thousand, most of them dormant, and visiting all of them for each packet would cost more than the packet.
 type publishGroups struct {
-	ns               *namespaceState // whose groups these are
-	active           []*group        // groups whose lanes may become ready through new packets
-	lateStart        []*group        // active groups that start at the end or at a time
-	withVariantMatch []*group        // active groups whose variant matches packet metadata
-	partlyCounted    []*group        // groups that do not count every new packet as waiting
-	newestOnly       []*group        // groups with NewestBy, dormant or not
+	ns               *state.Namespace // whose groups these are
+	active           []*state.Group   // groups whose lanes may become ready through new packets
+	lateStart        []*state.Group   // active groups that start at the end or at a time
+	withVariantMatch []*state.Group   // active groups whose variant matches packet metadata
+	partlyCounted    []*state.Group   // groups that do not count every new packet as waiting
+	newestOnly       []*state.Group   // groups with NewestBy, dormant or not
 	anyReceives      bool
 }
 
 // selectPublishGroups fills m.publishGroups for a namespace in one publish command. Groups change only between
 // commands.
-func (m *Machine) selectPublishGroups(ns *namespaceState) {
+func (m *Machine) selectPublishGroups(ns *state.Namespace) {
 	a := &m.publishGroups
 	if ns == a.ns || ns == nil {
 		return
 	}
 	*a = publishGroups{ns, a.active[:0], a.lateStart[:0], a.withVariantMatch[:0], a.partlyCounted[:0], a.newestOnly[:0], false}
-	for _, g := range ns.unfilteredGroups() {
-		asks := g.receives(m.index, m.logTimeMs)
+	for _, g := range ns.UnfilteredGroups() {
+		asks := g.Receives(m.index, m.state.LogTimeMs)
 		a.anyReceives = a.anyReceives || asks
 		if !asks || g.StartCount.Until == m.index {
 			a.partlyCounted = append(a.partlyCounted, g)
 		}
-		if asks && m.supersedes(g) {
+		if asks && m.state.Supersedes(g) {
 			a.newestOnly = append(a.newestOnly, g)
 		}
-		if !asks || g.isDormant() {
+		if !asks || g.IsDormant() {
 			continue
 		}
 		a.active = append(a.active, g)

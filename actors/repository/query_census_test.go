@@ -38,7 +38,7 @@ func TestScanVisitsOnlyTheRepositoriesWithPacketsInItsScope(t *testing.T) {
 		testkit.Equal(t, "its prefix", c.scanned(RepoScan{Scope: Scope{Namespace: other}, Prefix: "b"}, limit), []string{other.Qualify("b")})
 		testkit.Equal(t, "all", len(c.scanned(RepoScan{Scope: Scope{All: true}}, limit)), 7)
 	}
-	testkit.Equal(t, "a redriven packet waits", c.laneLoads("redriven", 0), []LaneLoad{{1, 1, c.now, false, false, false}})
+	testkit.Equal(t, "a redriven packet waits", c.laneLoads("redriven", 0), []LaneLoad{{Group: 1, Unsettled: 1, OldestMs: c.now, Delayed: false, Debounced: false, BackingOff: false}})
 }
 
 func TestLaneLoadFollowsLeaseBackoffAndDelay(t *testing.T) {
@@ -48,7 +48,7 @@ func TestLaneLoadFollowsLeaseBackoffAndDelay(t *testing.T) {
 	first := c.now
 	c.now += minute
 	c.publishRun("a", 3)
-	testkit.Equal(t, "the oldest of any priority", c.laneLoads("a", 0), []LaneLoad{{1, 4, first, false, false, false}})
+	testkit.Equal(t, "the oldest of any priority", c.laneLoads("a", 0), []LaneLoad{{Group: 1, Unsettled: 4, OldestMs: first, Delayed: false, Debounced: false, BackingOff: false}})
 	testkit.Equal(t, "another group", c.laneLoads("a", 2), []LaneLoad(nil))
 	c.mustGrant(1, "a", 2)
 	totals := c.first().GroupTotals(Scope{})
@@ -57,18 +57,18 @@ func TestLaneLoadFollowsLeaseBackoffAndDelay(t *testing.T) {
 	c.publishRun("b", 2)
 	accepted := c.now
 	c.retry(1, "b")
-	testkit.Equal(t, "in a back-off", c.laneLoads("b", 1), []LaneLoad{{1, 2, accepted, true, false, true}})
+	testkit.Equal(t, "in a back-off", c.laneLoads("b", 1), []LaneLoad{{Group: 1, Unsettled: 2, OldestMs: accepted, Delayed: true, Debounced: false, BackingOff: true}})
 	c.now += hour
-	testkit.Equal(t, "after it", c.laneLoads("b", 1), []LaneLoad{{1, 2, accepted, false, false, false}})
+	testkit.Equal(t, "after it", c.laneLoads("b", 1), []LaneLoad{{Group: 1, Unsettled: 2, OldestMs: accepted, Delayed: false, Debounced: false, BackingOff: false}})
 
 	c.publishOne("c", delayedBy(PriorityNormal, hour))
 	accepted = c.now
 	c.publishRun("c", 1)
-	testkit.Equal(t, "behind a delay", c.laneLoads("c", 1), []LaneLoad{{1, 2, 0, true, false, false}})
+	testkit.Equal(t, "behind a delay", c.laneLoads("c", 1), []LaneLoad{{Group: 1, Unsettled: 2, OldestMs: 0, Delayed: true, Debounced: false, BackingOff: false}})
 	c.publishOne("c", prioritized(PriorityHigh))
-	testkit.Equal(t, "another priority is ready", c.laneLoads("c", 1), []LaneLoad{{1, 3, accepted, false, false, false}})
+	testkit.Equal(t, "another priority is ready", c.laneLoads("c", 1), []LaneLoad{{Group: 1, Unsettled: 3, OldestMs: accepted, Delayed: false, Debounced: false, BackingOff: false}})
 	c.complete(1, "c", 1)
 	c.now += hour + minute
-	testkit.Equal(t, "the age counts from the delivery time", c.laneLoads("c", 1), []LaneLoad{{1, 2, accepted + hour, false, false, false}})
+	testkit.Equal(t, "the age counts from the delivery time", c.laneLoads("c", 1), []LaneLoad{{Group: 1, Unsettled: 2, OldestMs: accepted + hour, Delayed: false, Debounced: false, BackingOff: false}})
 	testkit.Equal(t, "oldest stored", testkit.Must(c.first().OldestStored("a")), first)
 }

@@ -23,7 +23,7 @@ func TestLaneDetailOfALeaseAfterAFailure(t *testing.T) {
 	}
 	want := LaneDetail{
 		LaneInfo: LaneInfo{
-			Cursors: [Priorities]Seq{0, 1, 1}, Heads: [Priorities]HeadInfo{PriorityLow: {2, 1, "no"}}, HeadSeq: 2, Attempts: 1, LastError: "no",
+			Cursors: [Priorities]Seq{0, 1, 1}, Heads: [Priorities]HeadInfo{PriorityLow: {Seq: 2, Attempts: 1, LastError: "no"}}, HeadSeq: 2, Attempts: 1, LastError: "no",
 			ReadyMs: c.now + second, Waiting: true, MixedPriorities: true,
 		},
 		Next: NextPacket{Seq: 2, AcceptedMs: accepted, RetryMs: c.now + second, ReadyIndexMs: c.now + second, Attempts: 1, Failure: failure},
@@ -43,7 +43,7 @@ func TestLaneDetailOfALeaseAfterAFailure(t *testing.T) {
 	testkit.Equal(t, "leased, after a restart, while a higher priority is ready", detail(), want)
 	var leases []Lease
 	testkit.Equal(t, "error", c.first().Leases(func(l Lease) bool { leases = append(leases, l); return true }), nil)
-	testkit.Equal(t, "leases", leases, []Lease{{1, "a", want.Token, 7, "s"}})
+	testkit.Equal(t, "leases", leases, []Lease{{Group: 1, Repo: "a", Token: want.Token, LeaseMs: 7, Session: "s"}})
 
 	c.settle(Settle{Group: 1, Repo: []byte("a"), Token: want.Token, Through: 2})
 	c.complete(1, "a", 1)

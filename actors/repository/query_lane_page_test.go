@@ -26,12 +26,12 @@ func TestLanePagesLeaveOutTheSequencesThatARecoverySkipped(t *testing.T) {
 		from Seq
 		want LanePage
 	}{
-		{"old", 1, LanePage{1, 3, 0}},
-		{"old", 4, LanePage{4, 5, 1}},
-		{"old", 6, LanePage{2*gap + 1, 2*gap + 3, 3}},
-		{"old", 2 * gap, LanePage{2*gap + 1, 2*gap + 3, 3}},
-		{"old", 2*gap + 3, LanePage{2*gap + 3, 2*gap + 4, 2*gap + 1}},
-		{"new", 1, LanePage{2*gap + 1, 2*gap + 1, 0}},
+		{"old", 1, LanePage{First: 1, Last: 3, Earlier: 0}},
+		{"old", 4, LanePage{First: 4, Last: 5, Earlier: 1}},
+		{"old", 6, LanePage{First: 2*gap + 1, Last: 2*gap + 3, Earlier: 3}},
+		{"old", 2 * gap, LanePage{First: 2*gap + 1, Last: 2*gap + 3, Earlier: 3}},
+		{"old", 2*gap + 3, LanePage{First: 2*gap + 3, Last: 2*gap + 4, Earlier: 2*gap + 1}},
+		{"new", 1, LanePage{First: 2*gap + 1, Last: 2*gap + 1, Earlier: 0}},
 	} {
 		testkit.Equal(t, x.repo, testkit.Must(r.m.LanePage(1, []byte(x.repo), x.from, 3)), x.want)
 	}

@@ -157,14 +157,14 @@ func TestDemandOfExpandsOnlyANamespaceWithWork(t *testing.T) {
 		rep.next(together(setNamespaceOf(id, 1, Limits{}), setGroupIn(id, GroupID(id), nil)))
 	}
 	rep.next(publishOf(namespace.ID(2).Qualify("r"), packet("x")))
-	rep.m.namespaces.maxQueued = 0
-	rep.m.packIdleNamespaces()
-	rep.m.namespaces.maxQueued = 10
+	rep.m.state.Namespaces.MaxQueued = 0
+	rep.m.state.PackIdleNamespaces()
+	rep.m.state.Namespaces.MaxQueued = 10
 	var visited []GroupID
 	for id := range GroupID(5) {
 		rep.m.DemandOf(id, func(g *GroupConfig, _ [Priorities]uint64, _ bool) { visited = append(visited, g.ID) })
 	}
-	testkit.Equal(t, "visited, expanded", answer(visited, len(rep.m.namespaces.expanded)), answer([]GroupID{2}, 1))
+	testkit.Equal(t, "visited, expanded", answer(visited, len(rep.m.state.Namespaces.Expanded)), answer([]GroupID{2}, 1))
 }
 
 // The leader repeats these queries all the time. Only the first may step over deleted records.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -36,7 +37,7 @@ func failEachRead(t *testing.T, what string, rep *testReplica, call func(*Machin
 	t.Helper()
 	for n := 1; ; n++ {
 		r := &faultyReader{Reader: rep.state}
-		m, err := New(rep.m.keys.Partition, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10})
+		m, err := New(rep.m.state.Keys.Partition, r, Options{CachedRepositories: 8, FilterBytes: 1 << 10})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +81,9 @@ func TestEveryFailedReadIsReturned(t *testing.T) {
 func everyQuery(repo []byte, g GroupID, seq Seq) map[string]func(*Machine) error {
 	last := func(results ...any) error { err, _ := results[len(results)-1].(error); return err }
 	return map[string]func(*Machine) error{
-		"New":         func(m *Machine) error { return last(New(m.keys.Partition, m.state, Options{CachedRepositories: 8})) },
+		"New": func(m *Machine) error {
+			return last(New(m.state.Keys.Partition, m.state.Reader, Options{CachedRepositories: 8}))
+		},
 		"Behind":      func(m *Machine) error { return last(m.SlowestGroup(repo)) },
 		"Buried":      func(m *Machine) error { return last(m.FindDeadLetter(repo, seq)) },
 		"Dead":        func(m *Machine) error { return last(m.DeadLetter(g, repo, seq)) },
@@ -195,7 +198,9 @@ func queriesWithAnswers(repo []byte, g GroupID, log [][]byte) map[string]func(*M
 		"Position":       func(m *Machine) []any { return answer(m.Position(repo, []byte("q"))) },
 		"Receipt":        func(m *Machine) []any { return answer(m.Receipt(repo, []byte("q"), 1, 1)) },
 		"ReadyLanes":     func(m *Machine) []any { return answer(m.ReadyLanes(g, nil, m.LogTime(), 9, nil)) },
-		"SpillableIndex": func(m *Machine) []any { return answer(m.SpillableIndex(min(m.Applied(), surveyMaxEntries), true)) },
+		"SpillableIndex": func(m *Machine) []any {
+			return answer(m.SpillableIndex(min(m.Applied(), state.SurveyMaxEntries), true))
+		},
 		"OpenGrant": func(m *Machine) []any {
 			var res GrantResult
 			session, err := m.OpenGrant(g, repo, &res)
@@ -207,7 +212,7 @@ func queriesWithAnswers(repo []byte, g GroupID, log [][]byte) map[string]func(*M
 			return answer(ranges, reached, err)
 		},
 		"SpilledView": func(m *Machine) []any {
-			n, view := 0, SpilledView{Partition: 3, State: m.state, Read: func(index uint64) ([]byte, error) { return log[index-1], nil }}
+			n, view := 0, SpilledView{Partition: 3, State: m.state.Reader, Read: func(index uint64) ([]byte, error) { return log[index-1], nil }}
 			err := view.Scan(nil, []byte{0, 3, record.TableSpill, 0, 0, 0, 0, 0, 0, 0, 4}, func(_, _ []byte) bool { n++; return true })
 			return answer(n, err)
 		},

@@ -1,6 +1,9 @@
 package repository
 
-import "github.com/waystation/waystation/actors/repository/internal/record"
+import (
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+)
 
 // A lane is in the ready index exactly if it has waiting packets and is not leased, blocked or
 // being parked. A lane that waits for a walk leaves the index when it is next touched. The index is
@@ -10,40 +13,40 @@ import "github.com/waystation/waystation/actors/repository/internal/record"
 // updateReadyIndex updates the lane's records in the ready index. A record moves only when the lane
 // becomes ready at a priority or stops being ready, so a ready lane keeps its place in the queue.
 // The record's value is the time at which a higher priority's record takes over.
-func (m *Machine) updateReadyIndex(g *group, r *repo, l *lane) error {
+func (m *Machine) updateReadyIndex(g *state.Group, r *state.Repo, l *state.Lane) error {
 	var want [Priorities]int64
-	if l.Token == 0 && len(g.marksFor(r.id)) == 0 {
+	if l.Token == 0 && len(g.MarksFor(r.ID)) == 0 {
 		var err error
-		if want, err = m.readyTimes(g, r, l); err != nil {
+		if want, err = m.state.ReadyTimes(g, r, l); err != nil {
 			return err
 		}
 	}
 	oldTakeover, newTakeover := int64(0), int64(0) // when a higher priority takes over
 	for k := range Priority(Priorities) {
 		old, at := l.ReadyIndexMs[k], want[k]
-		if l.reindexAtMs != 0 && at != 0 && at <= m.logTimeMs {
-			at = min(l.reindexAtMs, m.logTimeMs)
+		if l.ReindexAtMs != 0 && at != 0 && at <= m.state.LogTimeMs {
+			at = min(l.ReindexAtMs, m.state.LogTimeMs)
 		}
-		keeps := old != 0 && at != 0 && (old == at || l.reindexAtMs == 0 && max(old, at) <= m.logTimeMs)
+		keeps := old != 0 && at != 0 && (old == at || l.ReindexAtMs == 0 && max(old, at) <= m.state.LogTimeMs)
 		if keeps {
 			at = old
 		}
 		if old != 0 && !keeps {
-			m.eff.delete(m.keys.Ready(g.Cfg.ID, k, old, r.id))
+			m.eff.delete(m.state.Keys.Ready(g.Cfg.ID, k, old, r.ID))
 		}
 		if at != 0 && (!keeps || oldTakeover != newTakeover) {
 			m.vbuf = m.vbuf[:0]
 			if newTakeover != 0 {
 				m.vbuf = record.AppendU64(m.vbuf, uint64(newTakeover))
 			}
-			m.eff.setOrInsert(keeps, m.keys.Ready(g.Cfg.ID, k, at, r.id), m.vbuf)
-			g.readyFloors[k] = min(g.readyFloors[k], at)
+			m.eff.setOrInsert(keeps, m.state.Keys.Ready(g.Cfg.ID, k, at, r.ID), m.vbuf)
+			g.ReadyFloors[k] = min(g.ReadyFloors[k], at)
 		}
-		if at != 0 && (!keeps || l.granted) {
+		if at != 0 && (!keeps || l.Granted) {
 			m.emitLaneEvent(g, r, l, k, at)
 		}
-		if at >= m.logTimeMs+LongDelayMs && r.Priorities[k].Delayed > 0 && r.Priorities[k].Count > r.Priorities[k].Delayed {
-			m.noteSuspect(g.Cfg.ID, r.id, lastingSuspect)
+		if at >= m.state.LogTimeMs+LongDelayMs && r.Priorities[k].Delayed > 0 && r.Priorities[k].Count > r.Priorities[k].Delayed {
+			m.state.NoteSuspect(g.Cfg.ID, r.ID, state.LastingSuspect)
 		}
 		if old != 0 {
 			oldTakeover = old
@@ -51,17 +54,17 @@ func (m *Machine) updateReadyIndex(g *group, r *repo, l *lane) error {
 		if at != 0 {
 			newTakeover = at
 		}
-		l.dirty = l.dirty || old != at
+		l.Dirty = l.Dirty || old != at
 		l.ReadyIndexMs[k] = at
 	}
-	l.reindexAtMs, l.granted = 0, false
+	l.ReindexAtMs, l.Granted = 0, false
 	return nil
 }
 
 // emitLaneEvent notifies the leader that a lane is ready now or at a later time.
-func (m *Machine) emitLaneEvent(g *group, r *repo, l *lane, priority Priority, at int64) {
-	event := LaneEvent{Group: g.Cfg.ID, Repo: r.id, Priority: priority, Matched: l.matchesVariant(g)}
-	if at > m.logTimeMs {
+func (m *Machine) emitLaneEvent(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, at int64) {
+	event := LaneEvent{Group: g.Cfg.ID, Repo: r.ID, Priority: priority, Matched: l.MatchesVariant(g)}
+	if at > m.state.LogTimeMs {
 		event.ReadyMs = at
 	}
 	m.eff.Results.Lanes = append(m.eff.Results.Lanes, event)

@@ -51,7 +51,7 @@ func compareReleased(t *testing.T, file string, level uint64) {
 func replayReleased(t *testing.T, in *bufio.Reader, log int, level uint64) bool {
 	t.Helper()
 	r := newReplica(t, Options{})
-	r.m.cfg.FeatureLevel = level
+	r.m.state.Cfg.FeatureLevel = level
 	for index := uint64(1); ; index++ {
 		size, err := binary.ReadUvarint(in)
 		if errors.Is(err, io.EOF) && index == 1 {

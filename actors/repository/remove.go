@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/storage"
 )
@@ -15,14 +16,14 @@ import (
 // more packets, its grants and settlements are refused, and no other group waits for it. Remove
 // commands then delete its records, a limited number per entry.
 
-// applyDropGroup moves a group to m.deletedGroups.
+// applyDropGroup moves a group to m.state.DeletedGroups.
 func (m *Machine) applyDropGroup(body []byte) error {
 	d := decode.New(body)
 	id := GroupID(d.Uvarint())
 	if d.Err() != nil {
 		return fmt.Errorf("decode deletion of a group: %w", d.Err())
 	}
-	g := m.group(id)
+	g := m.state.Group(id)
 	if g == nil {
 		return nil
 	}
@@ -33,25 +34,25 @@ func (m *Machine) applyDropGroup(body []byte) error {
 	return nil
 }
 
-func (m *Machine) dropGroup(g *group) {
-	g.Removal, m.settingsIndex = record.Removal{Since: m.index}, m.index
+func (m *Machine) dropGroup(g *state.Group) {
+	g.Removal, m.state.SettingsIndex = record.Removal{Since: m.index}, m.index
 	m.touchGroup(g)
 	m.eff.Results.changedGroups = append(m.eff.Results.changedGroups, g.Cfg.ID)
-	at, _ := m.searchGroup(g.Cfg.ID)
-	m.groupSlots = slices.Delete(m.groupSlots, at, at+1)
-	m.deadLetters -= g.summarised.dead
-	delete(m.deadByGroup, g.Cfg.ID)
-	delete(m.filteredArrivals, g.Cfg.ID)
-	g.ns.removeGroup(g)
-	if len(g.ns.groups) == 0 {
-		m.subtractSpare(g.ns, math.MaxUint64)
+	at, _ := m.state.SearchGroup(g.Cfg.ID)
+	m.state.GroupSlots = slices.Delete(m.state.GroupSlots, at, at+1)
+	m.state.DeadLetters -= g.Summarised.Dead
+	delete(m.state.DeadByGroup, g.Cfg.ID)
+	delete(m.state.FilteredArrivals, g.Cfg.ID)
+	g.Namespace.RemoveGroup(g)
+	if len(g.Namespace.Groups) == 0 {
+		m.subtractSpare(g.Namespace, math.MaxUint64)
 	}
-	g.ns.deletedGroups++
-	m.indexNamespace(g.ns)
-	if at = len(m.deletedGroups); m.levelManaged() { // the order after a restart, also for the groups of one entry
-		at, _ = slices.BinarySearchFunc(m.deletedGroups, g, compareDeleted)
+	g.Namespace.DeletedGroups++
+	m.indexNamespace(g.Namespace)
+	if at = len(m.state.DeletedGroups); m.state.LevelManaged() { // the order after a restart, also for the groups of one entry
+		at, _ = slices.BinarySearchFunc(m.state.DeletedGroups, g, compareDeleted)
 	}
-	m.deletedGroups = slices.Insert(m.deletedGroups, at, g)
+	m.state.DeletedGroups = slices.Insert(m.state.DeletedGroups, at, g)
 }
 
 // applyRemove continues to delete the records of deleted groups, and then those of deleted namespaces.
@@ -61,8 +62,8 @@ func (m *Machine) applyRemove(limit int) error {
 		return err
 	}
 	left := limit
-	for left > 0 && len(m.deletedGroups) > 0 {
-		g := m.deletedGroups[0]
+	for left > 0 && len(m.state.DeletedGroups) > 0 {
+		g := m.state.DeletedGroups[0]
 		n, done, err := m.removeStep(g, left)
 		if err != nil {
 			return err
@@ -75,12 +76,12 @@ func (m *Machine) applyRemove(limit int) error {
 		}
 		g.Removal.Step, g.Removal.After = g.Removal.Step+1, nil
 		if g.Removal.Step == record.RemovalDone {
-			m.deletedGroups = slices.Delete(m.deletedGroups, 0, 1)
+			m.state.DeletedGroups = slices.Delete(m.state.DeletedGroups, 0, 1)
 			m.removedGroups = append(m.removedGroups, g.Cfg.ID)
-			m.eff.delete(m.keys.Group(g.Cfg.ID))
+			m.eff.delete(m.state.Keys.Group(g.Cfg.ID))
 			m.deleteCostlyRecords(g)
-			g.ns.deletedGroups--
-			m.namespaces.enqueue(g.ns)
+			g.Namespace.DeletedGroups--
+			m.state.Namespaces.Enqueue(g.Namespace)
 		}
 	}
 	return m.removeNamespaces(left)
@@ -88,30 +89,30 @@ func (m *Machine) applyRemove(limit int) error {
 
 // deleteCostlyRecords deletes a removed group's records in the tables that LevelCostly added. Range deletes are
 // safe, because only the expiry index refers to these records, and expiry checks skip deleted groups.
-func (m *Machine) deleteCostlyRecords(g *group) {
-	for table := byte(record.TableGap); table <= record.TableOutputPage && m.levelCostly(); table++ {
-		prefix := m.keys.GroupPrefix(table, g.Cfg.ID)
+func (m *Machine) deleteCostlyRecords(g *state.Group) {
+	for table := byte(record.TableGap); table <= record.TableOutputPage && m.state.LevelCostly(); table++ {
+		prefix := m.state.Keys.GroupPrefix(table, g.Cfg.ID)
 		m.eff.deleteRange(prefix, storage.PrefixEnd(prefix))
 	}
 }
 
-func (m *Machine) removeStep(g *group, limit int) (n int, done bool, err error) {
+func (m *Machine) removeStep(g *state.Group, limit int) (n int, done bool, err error) {
 	switch g.Removal.Step {
 	case record.RemoveLanes:
 		return m.removeLanes(g, limit)
 	case record.RemoveResults:
 		return m.removeResults(g, limit)
 	}
-	prefix := m.keys.GroupPrefix(g.Removal.Step.Table(), g.Cfg.ID)
+	prefix := m.state.Keys.GroupPrefix(g.Removal.Step.Table(), g.Cfg.ID)
 	return m.removeRecords(g, prefix, prefix, limit)
 }
 
 // removeResults deletes the group's results bucket by bucket. Finished buckets need no second pass,
 // because a deleted group gets no new results.
-func (m *Machine) removeResults(g *group, limit int) (n int, done bool, err error) {
-	table := bytes.Clone(m.keys.Table(record.TableResult))
-	for _, b := range slices.Backward(slices.Collect(m.bucketsOf(g.ns))) {
-		bucket := m.keys.ResultBucket(b.ID)
+func (m *Machine) removeResults(g *state.Group, limit int) (n int, done bool, err error) {
+	table := bytes.Clone(m.state.Keys.Table(record.TableResult))
+	for _, b := range slices.Backward(slices.Collect(m.state.BucketsOf(g.Namespace))) {
+		bucket := m.state.Keys.ResultBucket(b.ID)
 		prefix := bytes.Clone(record.AppendU32(bucket, uint32(g.Cfg.ID)))
 		if bytes.Compare(prefix[len(table):], g.Removal.After[:min(8, len(g.Removal.After))]) < 0 {
 			continue
@@ -126,7 +127,7 @@ func (m *Machine) removeResults(g *group, limit int) (n int, done bool, err erro
 
 // removeRecords deletes at most limit records whose keys start with prefix, continuing after
 // g.removal.after. That cursor is a key without its leading bytes, which are passed as table.
-func (m *Machine) removeRecords(g *group, table, prefix []byte, limit int) (n int, done bool, err error) {
+func (m *Machine) removeRecords(g *state.Group, table, prefix []byte, limit int) (n int, done bool, err error) {
 	lower := prefix
 	if x := g.Removal.After; len(x) > 0 {
 		if place := append(append(bytes.Clone(table), x...), 0); bytes.Compare(place, lower) > 0 {
@@ -135,10 +136,10 @@ func (m *Machine) removeRecords(g *group, table, prefix []byte, limit int) (n in
 	}
 	type keyValue struct{ key, value []byte }
 	var list []keyValue
-	scan := m.scan
+	scan := m.state.Scan
 	if g.Removal.Step == record.RemoveDead {
 		scan = func(lower, upper []byte, visit func(k, v []byte) bool) error {
-			return g.deadFloor.Scan(m.scan, prefix, lower, upper, visit)
+			return g.DeadFloor.Scan(m.state.Scan, prefix, lower, upper, visit)
 		}
 	}
 	err = scan(lower, storage.PrefixEnd(prefix), func(k, v []byte) bool {
@@ -162,13 +163,13 @@ func (m *Machine) removeRecords(g *group, table, prefix []byte, limit int) (n in
 }
 
 // removeRecord deletes one record of a deleted group, with its index records and payload reference.
-func (m *Machine) removeRecord(g *group, key, value []byte) error {
+func (m *Machine) removeRecord(g *state.Group, key, value []byte) error {
 	switch g.Removal.Step {
 	case record.RemoveDead:
 		name, seq, ok := record.SplitSeq(key[7:])
 		var x record.Dead
 		if err := x.Decode(value); err != nil || !ok {
-			return corrupt(key, "dead letter")
+			return state.Corrupt(key, "dead letter")
 		}
 		m.deleteDeadLetter(g, string(name), seq, &x)
 		return m.rememberDroppedCopy(name, x.Packet(seq))
@@ -176,10 +177,10 @@ func (m *Machine) removeRecord(g *group, key, value []byte) error {
 		name, priority, seq, ok := record.SplitPrioritySeq(key[7:])
 		x := record.Redriven{Seq: seq}
 		if err := x.Decode(value); err != nil || !ok {
-			return corrupt(key, "redriven packet")
+			return state.Corrupt(key, "redriven packet")
 		}
 		m.eff.delete(key)
-		m.eff.delete(m.keys.Deadline(x.DeadlineMs, string(name), priority, x.Seq))
+		m.eff.delete(m.state.Keys.Deadline(x.DeadlineMs, string(name), priority, x.Seq))
 		m.dropPayloadRef(&x.Ref, record.PayloadRedriven, g.Cfg.ID, string(name), x.Seq)
 		return m.rememberDroppedCopy(name, new(x.Packet()))
 	default:
@@ -189,11 +190,11 @@ func (m *Machine) removeRecord(g *group, key, value []byte) error {
 }
 
 // removeLanes deletes the packets that only this group retained, repository by repository.
-func (m *Machine) removeLanes(g *group, limit int) (n int, done bool, err error) {
-	if g.ns.isDropped() {
+func (m *Machine) removeLanes(g *state.Group, limit int) (n int, done bool, err error) {
+	if g.Namespace.IsDropped() {
 		return 0, true, nil // the namespace's removal deletes all packets
 	}
-	names, err := m.repoNames(g.ns.Cfg.ID, g.Removal.After, limit)
+	names, err := m.repoNames(g.Namespace.Cfg.ID, g.Removal.After, limit)
 	if err != nil {
 		return 0, false, err
 	}
@@ -202,7 +203,7 @@ func (m *Machine) removeLanes(g *group, limit int) (n int, done bool, err error)
 			return n, false, nil
 		}
 		name, _, _ := record.SplitRepo(escaped)
-		r, err := m.loadRepo(name)
+		r, err := m.state.LoadRepo(name)
 		if err != nil {
 			return n, false, err
 		}
@@ -216,18 +217,18 @@ func (m *Machine) removeLanes(g *group, limit int) (n int, done bool, err error)
 }
 
 // removeLane deletes about limit packets that only this group's lane retained.
-func (m *Machine) removeLane(g *group, r *repo, limit int) (n int, done bool, err error) {
-	l, err := m.loadLane(g, r)
+func (m *Machine) removeLane(g *state.Group, r *state.Repo, limit int) (n int, done bool, err error) {
+	l, err := m.state.LoadLane(g, r)
 	if err != nil {
 		return 0, false, err
 	}
 	remove := m.removePriority
-	if !g.cursorsDecide(r) {
+	if !g.CursorsDecide(r) {
 		remove = m.removeAndRelease
 	}
 	for priority := range Priority(Priorities) {
 		room := limit - n
-		if m.levelManaged() { // without any room, a priority would count as done
+		if m.state.LevelManaged() { // without any room, a priority would count as done
 			room = max(room, 1)
 		}
 		k, done, err := remove(g, r, l, priority, room)
@@ -236,8 +237,8 @@ func (m *Machine) removeLane(g *group, r *repo, limit int) (n int, done bool, er
 		}
 		if !done { // the cursors store the progress
 			m.vbuf = l.Append(m.vbuf[:0])
-			m.eff.set(m.keys.Lane(g.Cfg.ID, r.id), m.vbuf)
-			l.unstored, l.dirty = false, false
+			m.eff.set(m.state.Keys.Lane(g.Cfg.ID, r.ID), m.vbuf)
+			l.Unstored, l.Dirty = false, false
 			return n, false, nil
 		}
 	}
@@ -247,17 +248,17 @@ func (m *Machine) removeLane(g *group, r *repo, limit int) (n int, done bool, er
 }
 
 // evictLane removes a lane from a cached repository.
-func (m *Machine) evictLane(r *repo, id GroupID) {
-	for i := range r.lanes {
-		if r.lanes[i].group != id {
+func (m *Machine) evictLane(r *state.Repo, id GroupID) {
+	for i := range r.Lanes {
+		if r.Lanes[i].Group != id {
 			continue
 		}
-		l := r.lanes[i].lane
+		l := r.Lanes[i].Lane
 		for priority := range Priority(Priorities) {
 			m.dropRunCache(r, l, priority)
 		}
-		m.repos.charge(r, -laneCost-len(l.Session))
-		r.lanes = append(r.lanes[:i:i], r.lanes[i+1:]...)
+		m.state.Repos.Charge(r, -state.LaneCost-len(l.Session))
+		r.Lanes = append(r.Lanes[:i:i], r.Lanes[i+1:]...)
 		return
 	}
 }
@@ -265,20 +266,20 @@ func (m *Machine) evictLane(r *repo, id GroupID) {
 // removePriority deletes the packets of one priority that only the deleted group had not settled. It keeps the
 // packets that other groups still need. It also keeps packets from before the group's start or after its deletion,
 // because the group never received them.
-func (m *Machine) removePriority(g *group, r *repo, l *lane, priority Priority, limit int) (n int, done bool, err error) {
+func (m *Machine) removePriority(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, limit int) (n int, done bool, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {
 		return 0, true, nil
 	}
 	from := max(l.Cursors[priority], s.First-1)
-	low, err := m.lowestOtherCursor(g, r, priority, from)
+	low, err := m.state.LowestOtherCursor(g, r, priority, from)
 	if err != nil {
 		return 0, false, err
 	}
 	noneBelow := from == s.First-1 // no retained packet is at or below from
-	var dropped packetTotals
-	for w := m.iterateRuns(r, nil, priority, from+1); from < low && !done; {
-		x, err := w.next()
+	var dropped state.PacketTotals
+	for w := m.state.IterateRuns(r, nil, priority, from+1); from < low && !done; {
+		x, err := w.Next()
 		if err != nil {
 			return n, false, err
 		}
@@ -294,7 +295,7 @@ func (m *Machine) removePriority(g *group, r *repo, l *lane, priority Priority, 
 			break
 		}
 		for i := lo; i < hi; i++ {
-			dropped.add(&x.Packets[i])
+			dropped.Add(&x.Packets[i])
 			m.dropDeadline(r, priority, &x.Packets[i])
 			if x.Packets[i].Flags&record.PacketHasID != 0 {
 				m.rememberDropped(r, x.Packets[i].Seq, x.AcceptedMs)
@@ -317,7 +318,7 @@ func (m *Machine) removePriority(g *group, r *repo, l *lane, priority Priority, 
 }
 
 // cutRun replaces a run by one that has only the packets in below and above. It copies both slices.
-func (m *Machine) cutRun(r *repo, priority Priority, x *record.Run, below, above []record.RunPacket) {
+func (m *Machine) cutRun(r *state.Repo, priority Priority, x *record.Run, below, above []record.RunPacket) {
 	rest := *x
 	rest.Packets = append(append([]record.RunPacket(nil), below...), above...)
 	if len(rest.Packets) == 0 {

@@ -311,8 +311,8 @@ func TestRemovalInStepsOfAnySizeKeepsWhatOthersNeed(t *testing.T) {
 		}
 		testkit.Equal(t, "retained", [][]Seq{c.retainedSeqs("a"), c.retainedSeqs("b")}, [][]Seq{{1, 2, 6, 9, 10, 11, 12, 13, 14}, {12}})
 		var cached []GroupID
-		for _, x := range c.first().cached("b").lanes {
-			cached = append(cached, x.group)
+		for _, x := range c.first().cached("b").Lanes {
+			cached = append(cached, x.Group)
 		}
 		testkit.Equal(t, "cached lanes, records, deadlines", answer(cached, len(c.keysOf(2)), c.records(record.TableDeadline)), answer([]GroupID{1, 3}, 0, []int{2}))
 		testkit.Equal(t, "delivered", c.got(1, "a"), []Seq{9, 11, 12, 13, 6, 10, 14})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -28,44 +29,44 @@ func checkMemory(t testing.TB, what string, rep *testReplica) {
 	t.Helper()
 	m, started := rep.m, testkit.Must(New(3, rep.state, Options{CachedRepositories: 8}))
 	describe := func(m *Machine) []any {
-		list := answer(m.cfg, m.applied, m.appendStats(nil), m.fences, len(m.groupSlots), describeNamespaces(m))
-		for _, g := range slices.Concat(slices.Collect(m.groupsSetAfter(0)), m.deletedGroups) {
+		list := answer(m.state.Cfg, m.state.Applied, m.appendStats(nil), m.state.Fences, len(m.state.GroupSlots), describeNamespaces(m))
+		for _, g := range slices.Concat(slices.Collect(m.state.GroupsSetAfter(0)), m.state.DeletedGroups) {
 			list = append(list, g.Append(nil))
 		}
 		return list
 	}
 	testkit.Equal(t, what+": the partition", describe(m), describe(started))
-	for r := m.repos.clock.next; r != &m.repos.clock; r = r.next {
-		stored := testkit.Must(started.loadRepo([]byte(r.id)))
-		testkit.Equal(t, what+": repository "+r.id, r.Append(nil), stored.Append(nil))
-		for _, x := range r.lanes {
-			if g := started.group(x.group); g != nil && !x.lane.unstored {
-				name := fmt.Sprint(what, ": lane ", r.id, " of group ", x.group)
-				testkit.Equal(t, name, x.lane.Append(nil), testkit.Must(started.cachedLane(g, stored)).Append(nil))
-				checkRunCaches(t, name, g, x.lane, testkit.Must(started.Packets([]byte(r.id), 0, 999, nil)))
+	for r := m.state.Repos.Clock.Next; r != &m.state.Repos.Clock; r = r.Next {
+		stored := testkit.Must(started.state.LoadRepo([]byte(r.ID)))
+		testkit.Equal(t, what+": repository "+r.ID, r.Append(nil), stored.Append(nil))
+		for _, x := range r.Lanes {
+			if g := started.state.Group(x.Group); g != nil && !x.Lane.Unstored {
+				name := fmt.Sprint(what, ": lane ", r.ID, " of group ", x.Group)
+				testkit.Equal(t, name, x.Lane.Append(nil), testkit.Must(started.state.CachedLane(g, stored)).Append(nil))
+				checkRunCaches(t, name, g, x.Lane, testkit.Must(started.Packets([]byte(r.ID), 0, 999, nil)))
 			}
 		}
 	}
 }
 
 // checkRunCaches checks that a lane's run caches hold exactly the waiting packets of their ranges.
-func checkRunCaches(t testing.TB, what string, g *group, l *lane, retained []RetainedPacket) {
+func checkRunCaches(t testing.TB, what string, g *state.Group, l *state.Lane, retained []RetainedPacket) {
 	t.Helper()
-	for priority, w := range l.runCaches {
+	for priority, w := range l.RunCaches {
 		if w == nil || l.Gaps[priority] > 0 { // a lane with gaps does not read its cache
 			continue
 		}
 		var got, want []RetainedPacket
 		for _, p := range retained {
-			if p.Priority == Priority(priority) && p.Seq > l.Cursors[priority] && (w.complete || p.Seq <= w.to) {
+			if p.Priority == Priority(priority) && p.Seq > l.Cursors[priority] && (w.Complete || p.Seq <= w.To) {
 				want = append(want, p)
 			}
 		}
-		for _, x := range w.runs {
+		for _, x := range w.Runs {
 			beforeStart := x.Index <= g.StartIndex || x.AcceptedMs < g.Cfg.StartMs // it stays until the next settlement
 			testkit.Equal(t, what+": a cached run has waiting packets", x.Last() > l.Cursors[priority] || beforeStart, true)
 			for i := x.IndexAbove(l.Cursors[priority]); i < len(x.Packets); i++ {
-				got = append(got, RetainedPacket{x.Packets[i].Seq, Priority(priority), x.Ref(i), x.AcceptedMs})
+				got = append(got, RetainedPacket{Seq: x.Packets[i].Seq, Priority: Priority(priority), Ref: x.Ref(i), AcceptedMs: x.AcceptedMs})
 			}
 		}
 		testkit.Equal(t, what+": cached packets", got, want)

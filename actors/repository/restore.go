@@ -7,16 +7,6 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 )
 
-// RecoveryIndexGap is added to the last index of a recovered or restored partition. No partition uses that many
-// indexes, so a lease token from before is never issued again.
-const RecoveryIndexGap = 1 << 40
-
-// seqFloor returns the value above which the entry at index assigns sequences. It is 0 before the
-// first recovery or restore, and rises with each one (see RecoveryIndexGap). So no repository
-// reuses a sequence that lost replicas assigned, even a repository that only they knew.
-// meta.FeatureNumbers keeps out builds without this rule.
-func seqFloor(index uint64) Seq { return Seq(index &^ (RecoveryIndexGap - 1)) }
-
 // EmptyPartitionRecord returns the applied index of an empty partition p that starts at index.
 func EmptyPartitionRecord(p PartitionID, index uint64) (key, value []byte) {
 	key, _ = RaftStateKeys(p)

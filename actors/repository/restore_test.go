@@ -106,9 +106,9 @@ func TestSpillSkipsTheIndexesBeforeARecovery(t *testing.T) {
 	const start = 2*RecoveryIndexGap + 500
 	for stored, want := range map[uint64]uint64{0: 2 * RecoveryIndexGap, 9000: 2 * RecoveryIndexGap, start: start} {
 		r := newReplica(t, Options{})
-		r.state.set(EmptyPartitionRecord(r.m.keys.Partition, start))
+		r.state.set(EmptyPartitionRecord(r.m.state.Keys.Partition, start))
 		if stored > 0 {
-			r.state.set(EmptySpillRecord(r.m.keys.Partition, stored))
+			r.state.set(EmptySpillRecord(r.m.state.Keys.Partition, stored))
 		}
 		r.restart()
 		if got := r.m.Spilled(); got != want {

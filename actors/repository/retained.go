@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // A repository retains each packet that some group has not settled yet, and each packet that no
@@ -14,15 +15,15 @@ import (
 // count and deletes the packets that no group needs any more. If no packet follows, the cursor
 // moves to the priority's last sequence, so that a lane has published packets waiting exactly if
 // its cursor is below that.
-func (m *Machine) advanceCursor(g *group, r *repo, l *lane, priority Priority, to Seq) error {
+func (m *Machine) advanceCursor(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, to Seq) error {
 	from, s := l.Cursors[priority], &r.Priorities[priority]
 	if to <= from {
 		return nil
 	}
-	if !g.cursorsDecide(r) {
+	if !g.CursorsDecide(r) {
 		return m.advanceAndRelease(g, r, l, priority, to)
 	}
-	others, err := m.lowestOtherCursor(g, r, priority, from)
+	others, err := m.state.LowestOtherCursor(g, r, priority, from)
 	if err != nil {
 		return err
 	}
@@ -47,7 +48,7 @@ func (m *Machine) advanceCursor(g *group, r *repo, l *lane, priority Priority, t
 
 // setCursor is the part of advanceCursor that changes the lane. passed counts the published packets
 // that leave the waiting count, and more is true if a published packet follows.
-func (m *Machine) setCursor(g *group, r *repo, l *lane, priority Priority, to Seq, passed uint64, more bool) error {
+func (m *Machine) setCursor(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, to Seq, passed uint64, more bool) error {
 	if l.Redriven[priority] > 0 {
 		n, err := m.deleteRedrivenThrough(g, r, l, priority, to)
 		if err != nil {
@@ -69,41 +70,30 @@ func (m *Machine) setCursor(g *group, r *repo, l *lane, priority Priority, to Se
 		l.Heads[priority] = record.HeadAttempts{}
 	}
 	l.InPlace[priority] = l.InPlace[priority].After(to)
-	l.dirty = true
+	l.Dirty = true
 	m.trimRunCache(r, l, priority)
 	m.touchLane(g, r, l)
 	return nil
 }
 
-// packetTotals sums up the deleted packets of one priority.
-type packetTotals struct{ packets, bytes, delayed uint64 }
-
-func (t *packetTotals) add(it *record.RunPacket) {
-	t.packets++
-	t.bytes += uint64(it.Size())
-	if it.Flags&record.PacketHasDelay != 0 {
-		t.delayed++
-	}
-}
-
 // cursorAdvance is the state of one advanceCursor call.
 type cursorAdvance struct {
 	m             *Machine
-	g             *group
-	r             *repo
+	g             *state.Group
+	r             *state.Repo
 	priority      Priority
 	from, to      Seq
 	dropThrough   Seq    // packets in (from, dropThrough] are deleted
 	retainedBelow bool   // packets that this group never received may be retained at or below from
 	passed        uint64 // packets in (from, to] that the group had counted as waiting
 	more          bool   // there are packets above to
-	dropped       packetTotals
+	dropped       state.PacketTotals
 }
 
-func (p *cursorAdvance) walk(l *lane) error {
+func (p *cursorAdvance) walk(l *state.Lane) error {
 	last := p.r.Priorities[p.priority].Last
-	for w := p.m.iterateRuns(p.r, l, p.priority, p.from+1); ; {
-		x, err := w.next()
+	for w := p.m.state.IterateRuns(p.r, l, p.priority, p.from+1); ; {
+		x, err := w.Next()
 		if err != nil || x == nil {
 			return err
 		}
@@ -120,11 +110,11 @@ func (p *cursorAdvance) visitRun(x *record.Run) error {
 	i := x.IndexAbove(p.from)
 	for ; i < len(x.Packets) && x.Packets[i].Seq <= p.to; i++ {
 		it := &x.Packets[i]
-		if p.g.hasCounted(p.r.id, p.priority, it.Seq, x.Index) {
+		if p.g.HasCounted(p.r.ID, p.priority, it.Seq, x.Index) {
 			p.passed++
 		}
 		if it.Seq <= p.dropThrough {
-			p.dropped.add(it)
+			p.dropped.Add(it)
 			p.m.dropDeadline(p.r, p.priority, it)
 		}
 	}
@@ -152,67 +142,67 @@ func (p *cursorAdvance) packetsBelow(x *record.Run) ([]record.RunPacket, error) 
 		return nil, nil
 	}
 	var stored record.Run
-	if found, err := p.m.getRecord(p.m.keys.Run(p.r.id, p.priority, x.Last()), stored.Decode); !found {
+	if found, err := p.m.state.GetRecord(p.m.state.Keys.Run(p.r.ID, p.priority, x.Last()), stored.Decode); !found {
 		return nil, err
 	}
 	return stored.Packets[stored.IndexAbove(first-1):stored.IndexAbove(p.from)], nil
 }
 
-func (m *Machine) storeRun(r *repo, priority Priority, x *record.Run) {
+func (m *Machine) storeRun(r *state.Repo, priority Priority, x *record.Run) {
 	m.invalidateScratch(r, priority, x.Last())
 	m.vbuf = x.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Run(r.id, priority, x.Last()), m.vbuf)
+	m.eff.set(m.state.Keys.Run(r.ID, priority, x.Last()), m.vbuf)
 }
 
-func (m *Machine) dropRun(r *repo, priority Priority, x *record.Run) {
+func (m *Machine) dropRun(r *state.Repo, priority Priority, x *record.Run) {
 	m.removeRun(r, priority, x)
 	m.dropSpill(x.Index, x.Base)
 }
 
 // removeRun deletes a run, inline or not. The caller must touch the repository.
-func (m *Machine) removeRun(r *repo, priority Priority, x *record.Run) {
+func (m *Machine) removeRun(r *state.Repo, priority Priority, x *record.Run) {
 	m.invalidateScratch(r, priority, x.Last())
 	if !r.Inline.Drop(priority, x.Last()) {
-		m.eff.delete(m.keys.Run(r.id, priority, x.Last()))
+		m.eff.delete(m.state.Keys.Run(r.ID, priority, x.Last()))
 	}
 }
 
-func (m *Machine) dropDeadline(r *repo, priority Priority, it *record.RunPacket) {
+func (m *Machine) dropDeadline(r *state.Repo, priority Priority, it *record.RunPacket) {
 	if it.ExpireMs != 0 {
-		m.eff.delete(m.keys.Deadline(it.ExpireMs, r.id, priority, it.Seq))
+		m.eff.delete(m.state.Keys.Deadline(it.ExpireMs, r.ID, priority, it.Seq))
 	}
 }
 
-func (m *Machine) subtractRetained(r *repo, priority Priority, t packetTotals) {
+func (m *Machine) subtractRetained(r *state.Repo, priority Priority, t state.PacketTotals) {
 	s := &r.Priorities[priority]
-	s.Count -= t.packets
-	s.Delayed -= t.delayed
-	r.Bytes -= t.bytes
-	ns := m.namespaceOf(r)
-	ns.Counts.Retained[priority] -= t.packets
-	ns.Counts.Bytes -= t.bytes
+	s.Count -= t.Packets
+	s.Delayed -= t.Delayed
+	r.Bytes -= t.Bytes
+	ns := m.state.NamespaceOf(r)
+	ns.Counts.Retained[priority] -= t.Packets
+	ns.Counts.Bytes -= t.Bytes
 	m.countsChanged(ns)
 	m.touchRepo(r)
 }
 
 // dropFirst deletes the first retained packet of a priority; x is its run. The run is not rewritten: raising
 // record.PriorityState.First marks the packet as deleted.
-func (m *Machine) dropFirst(r *repo, priority Priority, x *record.Run, it *record.RunPacket) {
+func (m *Machine) dropFirst(r *state.Repo, priority Priority, x *record.Run, it *record.RunPacket) {
 	m.dropDeadline(r, priority, it)
 	if x.Last() == it.Seq {
 		m.dropRun(r, priority, x)
 	}
-	var t packetTotals
-	t.add(it)
+	var t state.PacketTotals
+	t.Add(it)
 	m.subtractRetained(r, priority, t)
 	r.Priorities[priority].First = it.Seq + 1
 }
 
 // dropOldest deletes the packet with the sequence record.PriorityState.First, if there is one.
-func (m *Machine) dropOldest(r *repo, priority Priority) error {
+func (m *Machine) dropOldest(r *state.Repo, priority Priority) error {
 	first := r.Priorities[priority].First
-	w := m.iterateRuns(r, nil, priority, first)
-	x, err := w.next()
+	w := m.state.IterateRuns(r, nil, priority, first)
+	x, err := w.Next()
 	if err != nil || x == nil {
 		return err
 	}
@@ -224,10 +214,10 @@ func (m *Machine) dropOldest(r *repo, priority Priority) error {
 
 // updateFirst sets record.PriorityState.First after the first packet was removed. rest is the remainder of
 // that packet's run.
-func (m *Machine) updateFirst(r *repo, priority Priority, rest []record.RunPacket) error {
+func (m *Machine) updateFirst(r *state.Repo, priority Priority, rest []record.RunPacket) error {
 	s := &r.Priorities[priority]
 	if s.Count > 0 && len(rest) == 0 {
-		h, err := m.packetAfter(r, nil, priority, s.First)
+		h, err := m.state.PacketAfter(r, nil, priority, s.First)
 		if err != nil {
 			return err
 		}

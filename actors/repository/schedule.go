@@ -96,7 +96,7 @@ func (m *Machine) applyScheduled(body []byte, off int) error {
 
 func (m *Machine) storeScheduleTime(id uint64, at ScheduleTime) {
 	m.vbuf = at.Append(append(m.vbuf[:0], record.Version1))
-	m.eff.set(m.keys.ScheduleTime(id), m.vbuf)
+	m.eff.set(m.state.Keys.ScheduleTime(id), m.vbuf)
 }
 
 // publishOne applies the body of a publish command with one packet. It keeps the result out of
@@ -119,7 +119,7 @@ func (m *Machine) applySyncSchedules(body []byte) error {
 	d := decode.New(body)
 	current, err := m.raiseScheduleRevision(d.Uvarint())
 	for n := 0; current && d.More() && n < MaxDroppedSchedules; n++ {
-		m.eff.delete(m.keys.ScheduleTime(d.Uvarint()))
+		m.eff.delete(m.state.Keys.ScheduleTime(d.Uvarint()))
 	}
 	if d.Err() != nil {
 		return fmt.Errorf("decode sync of schedules: %w", d.Err())
@@ -130,12 +130,12 @@ func (m *Machine) applySyncSchedules(body []byte) error {
 // raiseScheduleRevision stores a higher revision. current is false for a lower one.
 func (m *Machine) raiseScheduleRevision(revision uint64) (current bool, err error) {
 	have, err := m.ScheduleRevision()
-	if err != nil || revision < have || !m.levelManaged() {
+	if err != nil || revision < have || !m.state.LevelManaged() {
 		return false, err
 	}
 	if revision > have {
 		m.vbuf = record.AppendU64(m.vbuf[:0], revision)
-		m.eff.set(m.keys.Table(record.TableScheduleRevision), m.vbuf)
+		m.eff.set(m.state.Keys.Table(record.TableScheduleRevision), m.vbuf)
 	}
 	return true, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/excerpt"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -40,10 +41,10 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 	if flags&settleHasCost != 0 {
 		s.Cost = new(uint32(cost))
 	}
-	if flags&settleHolds != 0 && s.Kind == SettleRetry && m.levelCostly() {
+	if flags&settleHolds != 0 && s.Kind == SettleRetry && m.state.LevelCostly() {
 		s.HoldGroup, s.Uncharged = true, true
 	}
-	if m.levelCombined() {
+	if m.state.LevelCombined() {
 		s.Unstarted = uint32(flags >> settleUnstartedShift)
 	}
 	m.settled = settledRange{}
@@ -56,11 +57,11 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 }
 
 func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
-	g := m.group(s.Group)
+	g := m.state.Group(s.Group)
 	if g == nil {
 		return SettleOutcome{Code: UnknownGroup}, nil
 	}
-	if m.levelManaged() && namespace.Of(s.Repo) != g.ns.Cfg.ID { // loading the lane could store it
+	if m.state.LevelManaged() && namespace.Of(s.Repo) != g.Namespace.Cfg.ID { // loading the lane could store it
 		return SettleOutcome{Code: Stale, Ended: true}, nil
 	}
 	if s.HoldGroup {
@@ -68,12 +69,12 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 			return SettleOutcome{}, err
 		}
 	}
-	r, l, err := m.loadRepoLane(g, s.Repo)
+	r, l, err := m.state.LoadRepoLane(g, s.Repo)
 	if err != nil {
 		return SettleOutcome{}, err
 	}
 	if s.Token == 0 || l.Token != s.Token {
-		return SettleOutcome{Code: l.checkRepeat(s), Ended: true}, nil
+		return SettleOutcome{Code: s.checkRepeat(l), Ended: true}, nil
 	}
 	priority := l.LeasePriority
 	through := max(l.Cursors[priority], s.Through)
@@ -94,7 +95,7 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 }
 
 // settleDone stores the results of the leased packets with a sequence <= through, and advances the cursor past them.
-func (m *Machine) settleDone(g *group, r *repo, l *lane, s *Settle, through Seq) error {
+func (m *Machine) settleDone(g *state.Group, r *state.Repo, l *state.Lane, s *Settle, through Seq) error {
 	priority, cursor := l.LeasePriority, l.Cursors[l.LeasePriority]
 	if err := m.forgetOutcomesOfRedriven(g, r, l, through); err != nil {
 		return err
@@ -117,25 +118,25 @@ func (m *Machine) settleDone(g *group, r *repo, l *lane, s *Settle, through Seq)
 
 // badSettlement reports whether a settlement is invalid: it reaches beyond the lease, or its failed
 // packet is not the next one after through.
-func (m *Machine) badSettlement(g *group, r *repo, l *lane, s *Settle, through Seq) (bool, error) {
+func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s *Settle, through Seq) (bool, error) {
 	if through > l.LeaseLast || s.Failed > l.LeaseLast {
 		return true, nil
 	}
 	if !s.Kind.IsFailure() {
 		return false, nil
 	}
-	next, err := m.nextWaiting(g, r, l, l.LeasePriority, through)
+	next, err := m.state.NextWaiting(g, r, l, l.LeasePriority, through)
 	return s.Failed == 0 || next.Info.Seq != s.Failed, err // all packets before the failed one must be settled
 }
 
 // endLease ends the lane's lease. Unless the packets are all done or released, it records a failure
 // of the first unsettled one.
-func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, err error) {
-	priority, token, worker := l.LeasePriority, l.Token, l.leaseholder()
+func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Settle) (dead bool, err error) {
+	priority, token, worker := l.LeasePriority, l.Token, l.Leaseholder()
 	l.Worker, l.LeasedMs = nil, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: min(l.Cursors[priority], l.LeaseLast)})
 	complete := l.Cursors[priority] >= l.LeaseLast
-	l.Token, l.LeaseMs, l.dirty = 0, 0, true
+	l.Token, l.LeaseMs, l.Dirty = 0, 0, true
 	m.touchLane(g, r, l)
 	if g.Account != nil {
 		m.dischargeLease(g, l, s)
@@ -147,12 +148,12 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 		l.Heads[priority].Refund(l.Cursors[priority])
 		return false, nil
 	}
-	x, err := m.nextWaiting(g, r, l, priority, l.Cursors[priority])
+	x, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])
 	if err != nil || x.Info.Seq == 0 {
 		return false, err
 	}
-	failure := Failure{AtMs: m.logTimeMs, Silent: true, Error: "lease expired"}
-	if m.levelWorkerRecords() {
+	failure := Failure{AtMs: m.state.LogTimeMs, Silent: true, Error: "lease expired"}
+	if m.state.LevelWorkerRecords() {
 		failure.Worker = worker
 	}
 	if s.Kind.IsFailure() {
@@ -165,14 +166,14 @@ func (m *Machine) endLease(g *group, r *repo, l *lane, s *Settle) (dead bool, er
 		dead, err = m.failCharged(g, r, l, &x, failure, uint64(token), s.Kind == SettleDead)
 	}
 	if !dead {
-		m.noteSuspect(g.Cfg.ID, r.id, len(l.Heads[priority].Failures))
+		m.state.NoteSuspect(g.Cfg.ID, r.ID, len(l.Heads[priority].Failures))
 	} else if g.Cfg.OrderPolicy != OrderSkip {
-		m.noteSuspect(g.Cfg.ID, r.id, lastingSuspect)
+		m.state.NoteSuspect(g.Cfg.ID, r.ID, state.LastingSuspect)
 	}
-	if s.HoldGroup && m.levelCombined() { // only the hold delays the packet, so that resuming the group ends the delay
+	if s.HoldGroup && m.state.LevelCombined() { // only the hold delays the packet, so that resuming the group ends the delay
 		return dead, err
 	}
-	if after := m.logTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
+	if after := m.state.LogTimeMs + int64(min(s.RetryAfterMs, maxRetryAfterMs)); !dead && s.RetryAfterMs > 0 {
 		h := &l.Heads[priority]
 		h.NotBeforeMs = max(h.NotBeforeMs, after) // never earlier than the back-off
 	}
@@ -191,7 +192,7 @@ const maxUnchargedSteps = 6
 // failUncharged starts a back-off for a failure that is not the packet's fault, and takes back the
 // attempt that the grant counted. The attempts do not grow, so the back-off grows with the number
 // of recorded failures instead.
-func (m *Machine) failUncharged(g *group, l *lane, x *record.Packet, failure Failure, seed uint64) {
+func (m *Machine) failUncharged(g *state.Group, l *state.Lane, x *record.Packet, failure Failure, seed uint64) {
 	h := &l.Heads[l.LeasePriority]
 	if h.Seq != x.Info.Seq { // it failed in mid-batch, so the grant counted no attempt for it
 		*h = record.HeadAttempts{Seq: x.Info.Seq}
@@ -200,29 +201,29 @@ func (m *Machine) failUncharged(g *group, l *lane, x *record.Packet, failure Fai
 	}
 	h.Failures = h.Failures.Add(failure)
 	steps := len(h.Failures)
-	if m.levelCombined() {
+	if m.state.LevelCombined() {
 		steps = min(steps, maxUnchargedSteps)
 	}
-	h.NotBeforeMs = max(m.logTimeMs+g.Cfg.Backoff(uint32(steps), seed), 1)
+	h.NotBeforeMs = max(m.state.LogTimeMs+g.Cfg.Backoff(uint32(steps), seed), 1)
 }
 
 // failCharged records a failed attempt at a lane's head. It either starts a back-off, or turns the
 // packet into a dead letter and applies the group's order policy.
-func (m *Machine) failCharged(g *group, r *repo, l *lane, x *record.Packet, failure Failure, seed uint64, rejected bool) (dead bool, err error) {
+func (m *Machine) failCharged(g *state.Group, r *state.Repo, l *state.Lane, x *record.Packet, failure Failure, seed uint64, rejected bool) (dead bool, err error) {
 	h := &l.Heads[l.LeasePriority]
 	if h.Seq != x.Info.Seq { // it failed in mid-batch: this was its first attempt
 		*h = record.HeadAttempts{Seq: x.Info.Seq, Attempts: 1}
 	}
 	h.Failures = h.Failures.Add(failure)
 	reason := h.DeadReason(g.Cfg.MaxAttempts, rejected)
-	if outdated, err := m.isOutdated(g, r, l, x.Info.Seq); reason == 0 || outdated || err != nil {
-		h.NotBeforeMs = max(m.logTimeMs+g.Cfg.Backoff(h.Attempts, seed), 1)
+	if outdated, err := m.state.IsOutdated(g, r, l, x.Info.Seq); reason == 0 || outdated || err != nil {
+		h.NotBeforeMs = max(m.state.LogTimeMs+g.Cfg.Backoff(h.Attempts, seed), 1)
 		return false, err
 	}
 	if err := m.addDeadLetter(g, r, l.LeasePriority, x, reason, h); err != nil {
 		return false, err
 	}
-	if m.mayStopNewer(g, l, x) {
+	if m.state.MayStopNewer(g, l, x) {
 		return true, m.advanceCursor(g, r, l, l.LeasePriority, x.Info.Seq)
 	}
 	return true, m.applyOrderPolicy(g, r, l, x.Info.Seq)
@@ -230,7 +231,7 @@ func (m *Machine) failCharged(g *group, r *repo, l *lane, x *record.Packet, fail
 
 // checkRepeat decides a settlement whose token is not the current lease's. It returns OK if the
 // settlement repeats how that lease ended, and Stale otherwise.
-func (l *lane) checkRepeat(s *Settle) Code {
+func (s *Settle) checkRepeat(l *state.Lane) Code {
 	for i := range l.Ended {
 		if x := &l.Ended[i]; x.Token == s.Token && x.Token != 0 && s.repeats(x) {
 			return OK
@@ -267,10 +268,10 @@ type Revocation struct {
 // revokeLease ends the lane's lease, if it has one, as if the worker had released it: no attempt is
 // counted, and the lane can be granted again at once. Call it before moving the lane's cursors.
 // Otherwise a late settlement of the skipped packets would count as a repetition and succeed.
-func (m *Machine) revokeLease(g *group, r *repo, l *lane, cause RevokeCause, seq Seq) {
+func (m *Machine) revokeLease(g *state.Group, r *state.Repo, l *state.Lane, cause RevokeCause, seq Seq) {
 	if l.Token == 0 {
 		return
 	}
-	m.eff.Results.Revoked = append(m.eff.Results.Revoked, Revocation{g.Cfg.ID, r.id, l.Token, l.Session, cause, seq})
+	m.eff.Results.Revoked = append(m.eff.Results.Revoked, Revocation{g.Cfg.ID, r.ID, l.Token, l.Session, cause, seq})
 	_, _ = m.endLease(g, r, l, &Settle{Kind: SettleRelease}) // a release reads nothing, so it cannot fail
 }

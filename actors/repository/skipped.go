@@ -4,66 +4,40 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // A packet below a lane's cursor normally counts as done. From LevelInstantMarks on, a packet that an operator
 // removed from the group gets a skip record, so that queries do not report it as processed. The record is kept for
 // as long as a resend can be a duplicate of the packet.
 
-// SkipCause says why a group will not process a packet.
-type SkipCause uint8
-
-// The causes. They are stored: never renumber.
-const (
-	SkippedBySeek      SkipCause = 1
-	SkippedByPurge     SkipCause = 2
-	SkippedByDiscard   SkipCause = 3 // the packet's dead letter was discarded
-	SkippedByCancel    SkipCause = 4 // the packet was cancelled only in this group
-	skippedBySuccessor SkipCause = 5 // queries report StateSuperseded instead
-)
-
-// String returns the cause's name in the API, or "" for 0.
-func (c SkipCause) String() string {
-	switch c {
-	case SkippedBySeek:
-		return "skipped"
-	case SkippedByPurge:
-		return "purged"
-	case SkippedByDiscard:
-		return "discarded"
-	case SkippedByCancel:
-		return "cancelled"
-	}
-	return ""
-}
-
 // longestIDMs returns the maximum time for which a finished packet's id is remembered. This is the dedup window,
 // unless a webhook or a result in any group keeps ids for longer.
-func (m *Machine) longestIDMs(r *repo) int64 {
-	ms := m.dedupWindowMs(r.id)
+func (m *Machine) longestIDMs(r *state.Repo) int64 {
+	ms := m.state.DedupWindowMs(r.ID)
 	if r.HasWaitingIDs {
 		ms += WebhookIDMs
 	}
-	for _, g := range m.groupsOf(r) {
-		ms = max(ms, int64(g.Cfg.LongestTTL()), int64(m.cfg.ResultTTLMs))
+	for _, g := range m.state.GroupsOf(r) {
+		ms = max(ms, int64(g.Cfg.LongestTTL()), int64(m.state.Cfg.ResultTTLMs))
 	}
 	return ms
 }
 
 // storeSkipped writes a group's skip record under each of the packet's sequences.
-func (m *Machine) storeSkipped(g *group, r *repo, p *record.Packet, cause SkipCause) {
+func (m *Machine) storeSkipped(g *state.Group, r *state.Repo, p *record.Packet, cause SkipCause) {
 	m.storeUnprocessed(g, r, p.Seqs(), record.Outcome{Skipped: byte(cause)})
 }
 
 // storeUnprocessed completes a skip record, and stores it under the sequences of one packet.
-func (m *Machine) storeUnprocessed(g *group, r *repo, seqs []Seq, x record.Outcome) {
-	until := m.logTimeMs + m.longestIDMs(r)
-	bucket := m.bucketForResult(g.ns, until)
+func (m *Machine) storeUnprocessed(g *state.Group, r *state.Repo, seqs []Seq, x record.Outcome) {
+	until := m.state.LogTimeMs + m.longestIDMs(r)
+	bucket := m.bucketForResult(g.Namespace, until)
 	m.keepBucketUntil(bucket, until)
 	x.Flags, x.UntilMs = record.ResultSkipped, until
 	m.vbuf = x.Append(m.vbuf[:0])
 	for _, seq := range seqs {
-		m.eff.set(m.keys.Result(bucket.ID, g.Cfg.ID, r.id, seq), m.vbuf)
+		m.eff.set(m.state.Keys.Result(bucket.ID, g.Cfg.ID, r.ID, seq), m.vbuf)
 	}
 	if g.Walk == nil {
 		g.Walk = &record.Walk{}
@@ -75,12 +49,12 @@ func (m *Machine) storeUnprocessed(g *group, r *repo, seqs []Seq, x record.Outco
 }
 
 // mayHaveOldOutcomes reports whether a packet that waits for a group can have a result or a skip record.
-func (m *Machine) mayHaveOldOutcomes(g *group) bool {
-	return g.Walk != nil && m.levelInstantMarks() && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.logTimeMs)
+func (m *Machine) mayHaveOldOutcomes(g *state.Group) bool {
+	return g.Walk != nil && m.state.LevelInstantMarks() && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.state.LogTimeMs)
 }
 
 // forgetOutcomesOf calls forgetOutcomes for each sequence of one packet.
-func (m *Machine) forgetOutcomesOf(g *group, r *repo, p *record.Packet) error {
+func (m *Machine) forgetOutcomesOf(g *state.Group, r *state.Repo, p *record.Packet) error {
 	for _, seq := range p.Seqs() { // use a separate scan for each sequence, because many other records may lie between them
 		if err := m.forgetOutcomes(g, r, []Seq{seq}); err != nil {
 			return err
@@ -91,12 +65,12 @@ func (m *Machine) forgetOutcomesOf(g *group, r *repo, p *record.Packet) error {
 
 // forgetOutcomesOfRedriven deletes the old outcomes of the redriven packets that are being settled as done. Such
 // outcomes can exist, because a walk may skip or requeue the original packet while its redriven copy waits.
-func (m *Machine) forgetOutcomesOfRedriven(g *group, r *repo, l *lane, through Seq) error {
+func (m *Machine) forgetOutcomesOfRedriven(g *state.Group, r *state.Repo, l *state.Lane, through Seq) error {
 	cursor := l.Cursors[l.LeasePriority]
 	if l.Redriven[l.LeasePriority] == 0 || through <= cursor || !m.mayHaveOldOutcomes(g) {
 		return nil
 	}
-	list, err := m.listRedriven(g, r, l.LeasePriority, cursor, int(min(through-cursor, maxRedrivenSearched)))
+	list, err := m.state.ListRedriven(g, r, l.LeasePriority, cursor, int(min(through-cursor, state.MaxRedrivenSearched)))
 	for i := 0; i < len(list) && list[i].Seq <= through && err == nil; i++ {
 		p := list[i].Packet()
 		err = m.forgetOutcomesOf(g, r, &p)
@@ -106,23 +80,23 @@ func (m *Machine) forgetOutcomesOfRedriven(g *group, r *repo, l *lane, through S
 
 // forgetOutcomes deletes a group's results and skip records of packets that wait again. seqs is sorted, and
 // not empty.
-func (m *Machine) forgetOutcomes(g *group, r *repo, seqs []Seq) error {
+func (m *Machine) forgetOutcomes(g *state.Group, r *state.Repo, seqs []Seq) error {
 	if !m.mayHaveOldOutcomes(g) {
 		return nil
 	}
 	var keys [][]byte
-	for b := range m.bucketsOf(g.ns) {
-		if b.UntilMs <= m.logTimeMs {
+	for b := range m.state.BucketsOf(g.Namespace) {
+		if b.UntilMs <= m.state.LogTimeMs {
 			continue // all results in this bucket have expired
 		}
-		lower := cloneKey(m.keys.Result(b.ID, g.Cfg.ID, r.id, seqs[0]))
-		err := m.scan(lower, cloneKey(m.keys.Result(b.ID, g.Cfg.ID, r.id, seqs[len(seqs)-1]+1)), func(k, v []byte) bool {
+		lower := state.CloneKey(m.state.Keys.Result(b.ID, g.Cfg.ID, r.ID, seqs[0]))
+		err := m.state.Scan(lower, state.CloneKey(m.state.Keys.Result(b.ID, g.Cfg.ID, r.ID, seqs[len(seqs)-1]+1)), func(k, v []byte) bool {
 			if _, found := slices.BinarySearch(seqs, record.LastSeqOf(k)); !found {
 				return true
 			}
-			keys = append(keys, cloneKey(k))
+			keys = append(keys, state.CloneKey(k))
 			if x, _ := record.DecodeOutcome(v); x.Flags == record.ResultRedirect { // delete the target too, because an erase could no longer find it
-				keys = append(keys, record.AppendU64(cloneKey(k[:len(k)-8]), uint64(x.To)))
+				keys = append(keys, record.AppendU64(state.CloneKey(k[:len(k)-8]), uint64(x.To)))
 			}
 			return true
 		})

@@ -87,7 +87,7 @@ func TestLevel10GoldenBytes(t *testing.T) {
 	c.now = 1_700_000_000_000
 	c.publishRun("r", 1)
 	c.markAndWalk(c.purgeOfCount(1, 1))
-	skipped, _, _ := c.replicas[0].state.Get(c.first().keys.Result(0, 1, "r", 1))
+	skipped, _, _ := c.replicas[0].state.Get(c.first().state.Keys.Result(0, 1, "r", 1))
 	reclaim := entry(0, func(e *EntryBuilder) { e.AddReclaim(5, 300, 128) })
 	for i, x := range []struct {
 		got  []byte

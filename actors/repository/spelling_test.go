@@ -1,8 +1,6 @@
 package repository
 
-import (
-	"testing"
-)
+import "testing"
 
 const oddName = "acme/api\n"
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // The spill is a replica's local copy of the payloads that are still needed when the log is
@@ -17,17 +18,17 @@ import (
 func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects) error {
 	m.writeTo(eff)
 	defer m.writeTo(nil)
-	if index != m.spilled+1 {
-		return fmt.Errorf("spill entry %d: out of order, entry %d must be spilled next", index, m.spilled+1)
+	if index != m.state.Spilled+1 {
+		return fmt.Errorf("spill entry %d: out of order, entry %d must be spilled next", index, m.state.Spilled+1)
 	}
 	w := spillWriter{m: m, read: read}
-	search := spillSearch{m: &m.View, index: index, found: w.copy}
-	if err := search.findAll(m.spillSurvey.isSettled(index)); err != nil {
+	search := state.SpillSearch{State: &m.state, Index: index, Found: w.copy}
+	if err := search.FindAll(m.state.SpillSurvey.IsSettled(index)); err != nil {
 		return err
 	}
-	eff.delete(m.keys.Manifest(index))
-	eff.set(m.keys.Meta(record.MetaSpilled), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
-	m.spilled = index
+	eff.delete(m.state.Keys.Manifest(index))
+	eff.set(m.state.Keys.Meta(record.MetaSpilled), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
+	m.state.Spilled = index
 	return nil
 }
 
@@ -38,33 +39,33 @@ type spillWriter struct {
 	data []byte
 }
 
-func (w *spillWriter) copy(x spillRange) (err error) {
+func (w *spillWriter) copy(x state.SpillRange) (err error) {
 	m := w.m
 	if w.data == nil {
 		if w.data, err = w.read(); err != nil {
-			return fmt.Errorf("read entry %d: %w", x.index, err)
+			return fmt.Errorf("read entry %d: %w", x.Index, err)
 		}
 	}
-	if x.from > x.to || uint64(x.to) > uint64(len(w.data)) {
-		return fmt.Errorf("spill entry %d: reference [%d,%d) is outside the entry of %d bytes", x.index, x.from, x.to, len(w.data))
+	if x.From > x.To || uint64(x.To) > uint64(len(w.data)) {
+		return fmt.Errorf("spill entry %d: reference [%d,%d) is outside the entry of %d bytes", x.Index, x.From, x.To, len(w.data))
 	}
-	m.vbuf = record.AppendSpill(m.vbuf[:0], x.from, w.data[x.from:x.to])
-	if x.kind == record.SpillRun && m.levelManaged() { // the bytes between the packets may be those of an erased one
-		record.BlankGaps(m.vbuf, x.packets)
+	m.vbuf = record.AppendSpill(m.vbuf[:0], x.From, w.data[x.From:x.To])
+	if x.Kind == record.SpillRun && m.state.LevelManaged() { // the bytes between the packets may be those of an erased one
+		record.BlankGaps(m.vbuf, x.Packets)
 	}
 	m.eff.reserve(len(m.vbuf))
-	m.eff.set(m.keys.Spill(x.index, x.base, x.kind), m.vbuf)
+	m.eff.set(m.state.Keys.Spill(x.Index, x.Base, x.Kind), m.vbuf)
 	return nil
 }
 
 // dropSpill deletes a run's spilled payload, if it is spilled.
 func (m *Machine) dropSpill(index uint64, base uint32) {
-	if index > m.spilled {
+	if index > m.state.Spilled {
 		return
 	}
-	m.eff.delete(m.keys.Spill(index, base, record.SpillRun))
-	if x := &m.lastSpilledRun; x.index == index && x.base == base {
-		*x = spilledRun{}
+	m.eff.delete(m.state.Keys.Spill(index, base, record.SpillRun))
+	if x := &m.state.LastSpilledRun; x.Index == index && x.Base == base {
+		*x = state.SpilledRun{}
 	}
 }
 
@@ -72,16 +73,16 @@ func (m *Machine) dropSpill(index uint64, base uint32) {
 // spilled, because the run's copy is deleted with the run. It ignores an unreadable payload: a
 // later read of the dead letter reports the error.
 func (m *Machine) spillSeparately(ref Ref) {
-	if ref.Index > m.spilled {
+	if ref.Index > m.state.Spilled {
 		return
 	}
-	spilled, err := m.spilledRecord(ref)
+	spilled, err := m.state.SpilledRecord(ref)
 	data, ok := record.PayloadIn(spilled, ref)
 	if err != nil || !ok {
 		return
 	}
 	m.vbuf = record.AppendSpill(m.vbuf[:0], ref.Offset, data)
-	m.eff.set(m.keys.Spill(ref.Index, ref.Offset, record.SpillSingle), m.vbuf)
+	m.eff.set(m.state.Keys.Spill(ref.Index, ref.Offset, record.SpillSingle), m.vbuf)
 }
 
 // SpillRecord holds spilled payloads of one run. It is immutable. The zero value holds none.

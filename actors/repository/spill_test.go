@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -129,7 +130,7 @@ func TestSettledLooksAtFewRepositories(t *testing.T) {
 		if next <= to {
 			t.Fatalf("it ends at entry %d of %d", next, c.index())
 		}
-		if most := surveyMaxRuns + repos + surveyMaxEntries; x.state.gets > most {
+		if most := state.SurveyMaxRuns + repos + state.SurveyMaxEntries; x.state.gets > most {
 			t.Fatalf("%d reads at once, want at most %d", x.state.gets, most)
 		}
 		to = next
@@ -273,7 +274,7 @@ func TestSpillStopsAtFaultsAndDamage(t *testing.T) {
 	view := SpilledView{Partition: 3, State: rep.state, Read: func(uint64) ([]byte, error) { return nil, errReadFault }}
 	testkit.Equal(t, "an unreadable entry fails the view", errors.Is(view.Scan(nil, []byte{0, 4}, func(_, _ []byte) bool { return true }), errReadFault), true)
 
-	manifest := cloneKey(rep.m.keys.Manifest(1))
+	manifest := state.CloneKey(rep.m.state.Keys.Manifest(1))
 	for _, value := range []string{"\x01a\x01", "\x01a\x03\x01\x00"} { // short, and of no priority
 		rep.state.set(manifest, []byte(value))
 		rep.restart()
@@ -284,7 +285,7 @@ func TestSpillStopsAtFaultsAndDamage(t *testing.T) {
 	rep.restart()
 	err := rep.m.Spill(1, func() ([]byte, error) { return nil, errReadFault }, &Effects{})
 	testkit.Equal(t, "an unreadable dead letter fails the spill", errors.Is(err, errReadFault), true)
-	rep.state.set(rep.m.keys.Payload(&Ref{Index: 1}, record.PayloadDead, 1, "a", 1), []byte{1})
+	rep.state.set(rep.m.state.Keys.Payload(&Ref{Index: 1}, record.PayloadDead, 1, "a", 1), []byte{1})
 	testkit.Equal(t, "a damaged reference is reported", isCorrupt(spill(rep.m)), true)
 }
 

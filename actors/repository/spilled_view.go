@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // SpilledView presents a partition's records as if all applied entries were spilled. A replica
@@ -26,21 +27,23 @@ func (w *SpilledView) Scan(lower, upper []byte, visit func(key, value []byte) bo
 		return err
 	}
 	s := spilledViewScan{w: w, m: m, lower: lower, upper: upper, visit: visit}
-	from, upTo := m.spilled, m.applied
+	from, upTo := m.state.Spilled, m.state.Applied
 	if from >= upTo {
 		return s.emitStored(lower, upper)
 	}
-	mark := cloneKey(m.keys.Meta(record.MetaSpilled))
+	mark := state.CloneKey(m.state.Keys.Meta(record.MetaSpilled))
 	for _, step := range []func() error{
 		func() error { return s.emitStored(lower, mark) },
 		func() error { s.emit(mark, binary.BigEndian.AppendUint64(nil, upTo)); return nil },
-		func() error { return s.emitStored(append(cloneKey(mark), 0), cloneKey(m.keys.Manifest(from+1))) },
 		func() error {
-			return s.emitStored(cloneKey(m.keys.Manifest(upTo+1)), cloneKey(record.AppendU64(m.keys.Table(record.TableSpill), from+1)))
+			return s.emitStored(append(state.CloneKey(mark), 0), state.CloneKey(m.state.Keys.Manifest(from+1)))
+		},
+		func() error {
+			return s.emitStored(state.CloneKey(m.state.Keys.Manifest(upTo+1)), state.CloneKey(record.AppendU64(m.state.Keys.Table(record.TableSpill), from+1)))
 		},
 		func() error { return s.emitSpill(from+1, upTo) },
 		func() error {
-			return s.emitStored(cloneKey(record.AppendU64(m.keys.Table(record.TableSpill), upTo+1)), upper)
+			return s.emitStored(state.CloneKey(record.AppendU64(m.state.Keys.Table(record.TableSpill), upTo+1)), upper)
 		},
 	} {
 		if err := step(); err != nil || s.stopped {
@@ -85,21 +88,21 @@ func (s *spilledViewScan) emitStored(from, to []byte) error {
 // emitSpill visits the spill records that Spill would write for the entries first to last.
 func (s *spilledViewScan) emitSpill(first, last uint64) error {
 	var eff Effects
-	var records []writeOp
+	var records []state.WriteOp
 	for index := first; index <= last && !s.stopped; index++ {
 		eff.Reset()
 		if err := s.m.Spill(index, func() ([]byte, error) { return s.w.Read(index) }, &eff); err != nil {
 			return err
 		}
 		records = records[:0]
-		for _, x := range eff.ops {
-			if x.kind == OpSet && x.key[2] == record.TableSpill {
+		for _, x := range eff.overlay.Ops {
+			if x.Kind == OpSet && x.Key[2] == record.TableSpill {
 				records = append(records, x)
 			}
 		}
-		slices.SortFunc(records, func(a, b writeOp) int { return bytes.Compare(a.key, b.key) })
+		slices.SortFunc(records, func(a, b state.WriteOp) int { return bytes.Compare(a.Key, b.Key) })
 		for i := range records {
-			if s.emit(records[i].key, records[i].value); s.stopped {
+			if s.emit(records[i].Key, records[i].Value); s.stopped {
 				break
 			}
 		}

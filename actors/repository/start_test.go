@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -171,18 +172,18 @@ func TestStartTimeCosts(t *testing.T) {
 	for _, repo := range []string{"b", "c", "d"} {
 		c.publish(repo, 1)
 	}
-	state := c.replicas[1].state // this replica's cache is tiny
-	state.visits = 0
+	stored := c.replicas[1].state // this replica's cache is tiny
+	stored.visits = 0
 	g := c.startingAt(c.now - 499)
-	if state.visits != 0 {
-		t.Errorf("to make the group visits %d records", state.visits)
+	if stored.visits != 0 {
+		t.Errorf("to make the group visits %d records", stored.visits)
 	}
 	res := c.mustGrant(g, "a", 1)
 	if res.Packets[0].Seq != 501 {
 		t.Errorf("it begins with %d", res.Packets[0].Seq)
 	}
-	if most := 1 + 10 + packetsPerScan; state.visits > most { // the last packet, the binary search, one delivery
-		t.Errorf("its first delivery visits %d records, more than %d", state.visits, most)
+	if most := 1 + 10 + state.PacketsPerScan; stored.visits > most { // the last packet, the binary search, one delivery
+		t.Errorf("its first delivery visits %d records, more than %d", stored.visits, most)
 	}
 	c.settle(Settle{Group: g, Repo: []byte("a"), Token: res.Token, Through: 501})
 	entries := 0
@@ -206,7 +207,7 @@ func TestStartTimeCosts(t *testing.T) {
 	g = c.startingAt(c.now)
 	c.do(func(e *EntryBuilder) { e.AddBackfill(g, 100) })
 	for k := range c.replicas[0].state.all() {
-		if prefix := string(record.AppendU32(c.first().keys.Table(record.TableLane), uint32(g))); strings.HasPrefix(k, prefix) {
+		if prefix := string(record.AppendU32(c.first().state.Keys.Table(record.TableLane), uint32(g))); strings.HasPrefix(k, prefix) {
 			t.Errorf("a lane without a packet of the group's time has a record: %q", k)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
@@ -114,7 +115,7 @@ type testCluster struct {
 
 func newCluster(t testing.TB) *testCluster {
 	c := &testCluster{t: t, now: 1_700_000_000_000}
-	c.replicas = []*testReplica{newReplica(t, Options{}), newReplica(t, Options{CachedRepositories: 1, ExpandedNamespaces: 1, RecordCacheBytes: shardBytes})}
+	c.replicas = []*testReplica{newReplica(t, Options{}), newReplica(t, Options{CachedRepositories: 1, ExpandedNamespaces: 1, RecordCacheBytes: state.ShardBytes})}
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -19,7 +20,7 @@ import (
 
 // arrival is a packet that the current publish command has accepted, and that has a NewestBy value in one group.
 type arrival struct {
-	g *group
+	g *state.Group
 	valuedPacket
 }
 
@@ -29,41 +30,41 @@ type valuedPacket struct {
 	seq        Seq
 	acceptedMs int64
 	ttlMs      uint64
-	foundValue
+	state.FoundValue
 }
 
 // supersession collects the superseded packets of one lane, so that they can be removed together.
 type supersession struct {
 	m          *Machine
-	g          *group
-	r          *repo
-	l          *lane
+	g          *state.Group
+	r          *state.Repo
+	l          *state.Lane
 	deferred   bool // no packet is superseded now, because a comparison walk will follow
 	afterLease bool // the packets were in a lease that has just ended
 	gone       [Priorities][]Seq
 }
 
 // noteArrival adds the packet that was just accepted to m.arrivals, if it has a value in this group.
-func (m *Machine) noteArrival(g *group, r *repo, p *commandPacket) error {
-	if !m.supersedes(g) {
+func (m *Machine) noteArrival(g *state.Group, r *state.Repo, p *commandPacket) error {
+	if !m.state.Supersedes(g) {
 		return nil
 	}
 	var parsed wire.Packet
 	_ = parsed.Parse(p.fields) // the leader has validated the packet
-	found, ok := findValue(&parsed, g.Cfg.NewestBy, m.levelCombined())
+	found, ok := state.FindValue(&parsed, g.Cfg.NewestBy, m.state.LevelCombined())
 	if !ok {
 		return nil
 	}
-	m.arrivals = append(m.arrivals, arrival{g, valuedPacket{Priority(p.flags & record.PacketPriorityMask), r.LastSeq, m.logTimeMs, p.ttlMs, found}})
-	return m.rememberLatest(g, r, found.hash, &parsed)
+	m.arrivals = append(m.arrivals, arrival{g, valuedPacket{Priority(p.flags & record.PacketPriorityMask), r.LastSeq, m.state.LogTimeMs, p.ttlMs, found}})
+	return m.rememberLatest(g, r, found.Hash, &parsed)
 }
 
 // compareArrivals compares the packets in m.arrivals with the repository's waiting packets. The new runs must already be stored.
-func (m *Machine) compareArrivals(r *repo) (err error) {
+func (m *Machine) compareArrivals(r *state.Repo) (err error) {
 	slices.SortStableFunc(m.arrivals, func(a, b arrival) int { return cmp.Compare(a.g.Cfg.ID, b.g.Cfg.ID) })
 	for rest := m.arrivals; len(rest) > 0 && err == nil; {
-		s := supersession{m: m, g: rest[0].g, r: r, deferred: rest[0].g.willMove(r.id)}
-		s.l, err = m.loadLane(s.g, r)
+		s := supersession{m: m, g: rest[0].g, r: r, deferred: rest[0].g.WillMove(r.ID)}
+		s.l, err = m.state.LoadLane(s.g, r)
 		for ; len(rest) > 0 && rest[0].g == s.g && err == nil; rest = rest[1:] {
 			err = s.compare(s.setValue(nil, &rest[0].valuedPacket))
 		}
@@ -80,14 +81,14 @@ func (m *Machine) compareArrivals(r *repo) (err error) {
 func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Valued {
 	if v == nil {
 		v = &record.Valued{Priority: p.priority, Seq: p.seq, Oldest: p.seq, SinceMs: p.acceptedMs}
-		if len(p.metadata) > 0 {
-			s.m.eff.set(s.m.keys.OldestMetadata(s.g.Cfg.ID, s.r.id, p.seq), p.metadata)
+		if len(p.Metadata) > 0 {
+			s.m.eff.set(s.m.state.Keys.OldestMetadata(s.g.Cfg.ID, s.r.ID, p.seq), p.Metadata)
 		}
-		s.l.Valued, s.l.dirty = s.l.Valued+1, true
+		s.l.Valued, s.l.Dirty = s.l.Valued+1, true
 		s.m.touchLane(s.g, s.r, s.l)
 	}
-	if v.Hash = p.hash; s.m.levelCombined() {
-		v.Age, v.TTLMs = p.age, p.ttlMs
+	if v.Hash = p.Hash; s.m.state.LevelCombined() {
+		v.Age, v.TTLMs = p.Age, p.ttlMs
 	}
 	s.m.storeValued(s.g, s.r, v)
 	return v
@@ -95,13 +96,13 @@ func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Value
 
 // compare supersedes v if a newer packet has the same value. Otherwise it supersedes the older packets with that value.
 func (s *supersession) compare(v *record.Valued) error {
-	newest, err := s.m.newestWith(s.g, s.r, s.l, v.Hash)
+	newest, err := s.m.state.NewestWith(s.g, s.r, s.l, v.Hash)
 	if err != nil || !v.HasValue() {
 		return err
 	}
 	known := len(newest)
 	newest = slices.DeleteFunc(newest, func(x *record.Valued) bool { return x.Seq == v.Seq })
-	if successor := successorIn(newest, v); successor != nil {
+	if successor := state.SuccessorIn(newest, v); successor != nil {
 		if s.supersede(v, successor); len(newest) < known {
 			s.m.linkPeers(s.g, s.r, newest)
 		}
@@ -120,7 +121,7 @@ func (s *supersession) compare(v *record.Valued) error {
 }
 
 // linkPeers stores the newest packets that share one value as a linked list.
-func (m *Machine) linkPeers(g *group, r *repo, peers []*record.Valued) {
+func (m *Machine) linkPeers(g *state.Group, r *state.Repo, peers []*record.Valued) {
 	slices.SortFunc(peers, func(a, b *record.Valued) int { return cmp.Compare(a.Seq, b.Seq) })
 	previous := &record.Valued{}
 	for _, v := range peers {
@@ -131,13 +132,13 @@ func (m *Machine) linkPeers(g *group, r *repo, peers []*record.Valued) {
 		previous = v
 	}
 	m.vbuf = previous.AppendPlace(m.vbuf[:0])
-	m.eff.set(m.keys.Newest(g.Cfg.ID, r.id, previous.Hash), m.vbuf)
+	m.eff.set(m.state.Keys.Newest(g.Cfg.ID, r.ID, previous.Hash), m.vbuf)
 }
 
 // supersede replaces the old packet with its successor and records the outcome, unless the old packet cannot leave the lane yet.
 func (s *supersession) supersede(old, successor *record.Valued) {
 	m, g, r, l := s.m, s.g, s.r, s.l
-	leased := l.leaseCovers(old.Priority, old.Seq)
+	leased := l.LeaseCovers(old.Priority, old.Seq)
 	if s.deferred || leased && !g.Cfg.StopSuperseded || !m.mayBeSuperseded(l, old) {
 		return
 	}
@@ -150,20 +151,20 @@ func (s *supersession) supersede(old, successor *record.Valued) {
 		l.BlockedSeq = 0
 	}
 	if old.Oldest != successor.Oldest { // after a seek both packets can share one metadata record, which must then stay
-		m.eff.delete(m.keys.OldestMetadata(g.Cfg.ID, r.id, max(old.Oldest, successor.Oldest)))
+		m.eff.delete(m.state.Keys.OldestMetadata(g.Cfg.ID, r.ID, max(old.Oldest, successor.Oldest)))
 	}
 	successor.Replaces, successor.Oldest = successor.Replaces+1+old.Replaces, min(successor.Oldest, old.Oldest)
 	m.deleteValued(g, r, l, old)
 	m.storeValued(g, r, successor)
 	m.noteWait(l, successor)
 	s.gone[old.Priority] = append(s.gone[old.Priority], old.Seq)
-	m.storeUnprocessed(g, r, []Seq{old.Seq}, record.Outcome{Skipped: byte(skippedBySuccessor), Successor: successor.Seq})
+	m.storeUnprocessed(g, r, []Seq{old.Seq}, record.Outcome{Skipped: byte(state.SkippedBySuccessor), Successor: successor.Seq})
 	m.wakeCallers(g, r, old.Seq)
 }
 
 // mayBeSuperseded is false below LevelCombined for a packet that is, or was, the dead letter that blocks its lane.
-func (m *View) mayBeSuperseded(l *lane, v *record.Valued) bool {
-	return m.levelCombined() || l.BlockedSeq != v.Seq && !l.isRedrivenInPlace(v.Priority, v.Seq)
+func (m *Machine) mayBeSuperseded(l *state.Lane, v *record.Valued) bool {
+	return m.state.LevelCombined() || l.BlockedSeq != v.Seq && !l.IsRedrivenInPlace(v.Priority, v.Seq)
 }
 
 // finish takes the superseded packets out of the lane.
@@ -176,11 +177,11 @@ func (s *supersession) finish() (err error) {
 		slices.Sort(seqs)
 		list := make([]record.Packet, len(seqs))
 		for i, seq := range seqs {
-			if list[i], err = s.m.packetAfter(s.r, nil, priority, seq-1); err != nil {
+			if list[i], err = s.m.state.PacketAfter(s.r, nil, priority, seq-1); err != nil {
 				return err
 			}
 			if list[i].Info.Seq != seq {
-				return corrupt(s.m.keys.Valued(s.g.Cfg.ID, s.r.id, priority, seq), "value of a packet that is not stored")
+				return state.Corrupt(s.m.state.Keys.Valued(s.g.Cfg.ID, s.r.ID, priority, seq), "value of a packet that is not stored")
 			}
 		}
 		if err := s.m.takeFromLane(s.g, s.r, s.l, priority, list); err != nil {
@@ -192,17 +193,17 @@ func (s *supersession) finish() (err error) {
 }
 
 // supersedeOutdated supersedes the outdated packets of the lease that has just ended.
-func (m *Machine) supersedeOutdated(g *group, r *repo, l *lane) error {
-	if l.Valued == 0 || !m.supersedes(g) || g.willMove(r.id) {
+func (m *Machine) supersedeOutdated(g *state.Group, r *state.Repo, l *state.Lane) error {
+	if l.Valued == 0 || !m.state.Supersedes(g) || g.WillMove(r.ID) {
 		return nil
 	}
-	list, err := m.listValued(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast)
+	list, err := m.state.ListValued(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast)
 	if err != nil {
 		return err
 	}
 	s := supersession{m: m, g: g, r: r, l: l, afterLease: true}
 	for i := range list {
-		v, err := m.loadValued(g, r, l, l.LeasePriority, list[i].Seq) // reload the record, because an earlier iteration may have changed it
+		v, err := m.state.LoadValued(g, r, l, l.LeasePriority, list[i].Seq) // reload the record, because an earlier iteration may have changed it
 		if v != nil {
 			err = s.compare(v)
 		}
@@ -214,10 +215,10 @@ func (m *Machine) supersedeOutdated(g *group, r *repo, l *lane) error {
 }
 
 // supersedeRevoked calls supersedeOutdated for each lease that a cancel or an erase has just revoked.
-func (m *Machine) supersedeRevoked(r *repo, revoked []Revocation) error {
+func (m *Machine) supersedeRevoked(r *state.Repo, revoked []Revocation) error {
 	for _, x := range revoked {
-		g := m.group(x.Group)
-		l, err := m.loadLane(g, r)
+		g := m.state.Group(x.Group)
+		l, err := m.state.LoadLane(g, r)
 		if err == nil {
 			err = m.supersedeOutdated(g, r, l)
 		}
@@ -228,18 +229,18 @@ func (m *Machine) supersedeRevoked(r *repo, revoked []Revocation) error {
 	return nil
 }
 
-func (m *Machine) storeValued(g *group, r *repo, v *record.Valued) {
+func (m *Machine) storeValued(g *state.Group, r *state.Repo, v *record.Valued) {
 	m.vbuf = v.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Valued(g.Cfg.ID, r.id, v.Priority, v.Seq), m.vbuf)
+	m.eff.set(m.state.Keys.Valued(g.Cfg.ID, r.ID, v.Priority, v.Seq), m.vbuf)
 }
 
 // deleteNewest removes v from the list of the newest packets with its value.
-func (m *Machine) deleteNewest(g *group, r *repo, l *lane, v *record.Valued) error {
-	newest, err := m.newestWith(g, r, l, v.Hash)
+func (m *Machine) deleteNewest(g *state.Group, r *state.Repo, l *state.Lane, v *record.Valued) error {
+	newest, err := m.state.NewestWith(g, r, l, v.Hash)
 	switch at := slices.IndexFunc(newest, func(x *record.Valued) bool { return x.Seq == v.Seq }); {
 	case at < 0:
 	case len(newest) == 1:
-		m.eff.delete(m.keys.Newest(g.Cfg.ID, r.id, v.Hash))
+		m.eff.delete(m.state.Keys.Newest(g.Cfg.ID, r.ID, v.Hash))
 	default:
 		m.linkPeers(g, r, slices.Delete(newest, at, at+1))
 	}
@@ -247,22 +248,22 @@ func (m *Machine) deleteNewest(g *group, r *repo, l *lane, v *record.Valued) err
 }
 
 // deleteValued deletes only the record.Valued. The metadata and the newest-packet record remain, because a successor inherits them.
-func (m *Machine) deleteValued(g *group, r *repo, l *lane, v *record.Valued) {
-	m.eff.delete(m.keys.Valued(g.Cfg.ID, r.id, v.Priority, v.Seq))
+func (m *Machine) deleteValued(g *state.Group, r *state.Repo, l *state.Lane, v *record.Valued) {
+	m.eff.delete(m.state.Keys.Valued(g.Cfg.ID, r.ID, v.Priority, v.Seq))
 	if l.Valued--; l.LongestWait[v.Priority].Seq == v.Seq {
 		l.LongestWait[v.Priority] = record.Wait{}
 	}
-	l.dirty = true
+	l.Dirty = true
 	m.touchLane(g, r, l)
 }
 
-// forgetValues deletes all records of the packets in (after, upTo], which leave the lane without a successor.
-func (m *Machine) forgetValues(g *group, r *repo, l *lane, priority Priority, after, upTo Seq) error {
-	list, err := m.listValued(g, r, l, priority, after, upTo)
+// forgetValues deletes all records of the packets in (after, UpTo], which leave the lane without a successor.
+func (m *Machine) forgetValues(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, after, upTo Seq) error {
+	list, err := m.state.ListValued(g, r, l, priority, after, upTo)
 	for i := 0; i < len(list) && err == nil; i++ {
 		v := &list[i]
 		err = m.deleteNewest(g, r, l, v)
-		m.eff.delete(m.keys.OldestMetadata(g.Cfg.ID, r.id, v.Oldest))
+		m.eff.delete(m.state.Keys.OldestMetadata(g.Cfg.ID, r.ID, v.Oldest))
 		m.deleteValued(g, r, l, v)
 	}
 	return err

@@ -4,12 +4,13 @@ import (
 	"math"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // applySweep enforces retention. It ends at most limit packets and limit dead letters.
 func (m *Machine) applySweep(limit int) error {
 	sweep := m.sweepByAge
-	if m.overRetentionBytes() {
+	if m.state.OverRetentionBytes() {
 		sweep = m.sweepByBytes
 	}
 	if err := sweep(limit); err != nil {
@@ -22,10 +23,10 @@ func (m *Machine) applySweep(limit int) error {
 // the default one gets half of the limit, so that it cannot starve them.
 func (m *Machine) sweepByAge(limit int) error {
 	share := limit
-	if m.overview.retentionIsDue(m.logTimeMs) {
+	if m.state.Overview.RetentionIsDue(m.state.LogTimeMs) {
 		share = limit / 2
 	}
-	list, err := m.listAgeRecords(0, m.logTimeMs-int64(m.defaultNamespace.limits.RetentionMs), share)
+	list, err := m.listAgeRecords(0, m.state.LogTimeMs-int64(m.state.DefaultNamespace.Limits.RetentionMs), share)
 	if err != nil {
 		return err
 	}
@@ -40,7 +41,7 @@ func (m *Machine) sweepByAge(limit int) error {
 
 // sweepByBytes ends the oldest packets, whatever their age and namespace.
 func (m *Machine) sweepByBytes(limit int) error {
-	list, err := m.listOldestAges(m.stats.SweptMs, m.logTimeMs, limit)
+	list, err := m.listOldestAges(m.state.Stats.SweptMs, m.state.LogTimeMs, limit)
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func (m *Machine) sweepByBytes(limit int) error {
 	if err != nil {
 		return err
 	}
-	m.setSweepCursor(max(s.nextMs, m.stats.SweptMs), s.ended > 0, s.used < limit)
+	m.setSweepCursor(max(s.nextMs, m.state.Stats.SweptMs), s.ended > 0, s.used < limit)
 	m.eff.Results.WorkDone += s.ended
 	return nil
 }
@@ -65,7 +66,7 @@ func (m *Machine) sweepAges(list []ageRecord, limit int) (s sweptAges, err error
 	for i := 0; i < len(list) && s.used < limit; i++ {
 		a := &list[i]
 		s.nextMs = a.atMs + 1
-		if m.namespace(a.ns) == nil { // the namespace's removal deletes the packets
+		if m.state.Namespace(a.ns) == nil { // the namespace's removal deletes the packets
 			s.used, a.names = s.used+countNames(a.names), nil
 		}
 		for len(a.names) > 0 && s.used < limit {
@@ -73,15 +74,15 @@ func (m *Machine) sweepAges(list []ageRecord, limit int) (s sweptAges, err error
 			if err != nil {
 				return s, err
 			}
-			r, err := m.loadRepo(name)
+			r, err := m.state.LoadRepo(name)
 			if err != nil {
 				return s, err
 			}
-			if m.isUnordered(r) && r.AgeIndexMs != a.atMs { // the repository was forgotten after a sweep had moved its age record
+			if m.state.IsUnordered(r) && r.AgeIndexMs != a.atMs { // the repository was forgotten after a sweep had moved its age record
 				s.used++
 				continue
 			}
-			weight := packetWeight(m.groupsOf(r))
+			weight := packetWeight(m.state.GroupsOf(r))
 			n, err := m.sweepRepo(r, a.atMs, max((limit-s.used)/weight, 1))
 			if err != nil {
 				return s, err
@@ -99,13 +100,13 @@ func (m *Machine) sweepAges(list []ageRecord, limit int) (s sweptAges, err error
 // they would hide all other packets from the sweep.
 func (m *Machine) setSweepCursor(next int64, ended, through bool) {
 	switch {
-	case through || !m.overRetentionBytes():
+	case through || !m.state.OverRetentionBytes():
 		next = 0
 	case ended:
-		next = m.stats.SweptMs
+		next = m.state.Stats.SweptMs
 	}
-	if next != m.stats.SweptMs {
-		m.stats.SweptMs, m.statsDirty = next, true
+	if next != m.state.Stats.SweptMs {
+		m.state.Stats.SweptMs, m.statsDirty = next, true
 	}
 }
 
@@ -115,11 +116,11 @@ const maxSweptPerRepo = 64
 
 // sweepRepo ends at most limit old packets of a repository. It then adds the repository to the age
 // index again, under the time of its oldest remaining packet.
-func (m *Machine) sweepRepo(r *repo, at int64, limit int) (ended int, err error) {
-	if m.overRetentionBytes() {
+func (m *Machine) sweepRepo(r *state.Repo, at int64, limit int) (ended int, err error) {
+	if m.state.OverRetentionBytes() {
 		limit = min(limit, maxSweptPerRepo)
 	}
-	oldest := m.logTimeMs
+	oldest := m.state.LogTimeMs
 	for priority := range Priority(Priorities) {
 		n, next, err := m.sweepPriority(r, priority, limit-ended)
 		if err != nil {
@@ -134,7 +135,7 @@ func (m *Machine) sweepRepo(r *repo, at int64, limit int) (ended int, err error)
 		if ended == limit {
 			r.AgeIndexMs = at // stopped by the limit: more may be due
 		}
-		m.storeAgeRecord(m.namespaceOf(r), r.AgeIndexMs, record.AppendBytes(m.vbuf[:0], r.id))
+		m.storeAgeRecord(m.state.NamespaceOf(r), r.AgeIndexMs, record.AppendBytes(m.vbuf[:0], r.ID))
 	}
 	m.touchRepo(r)
 	return ended, nil
@@ -142,22 +143,22 @@ func (m *Machine) sweepRepo(r *repo, at int64, limit int) (ended int, err error)
 
 // sweepPriority expires a priority's oldest packets, up to the given limit. It returns the age index time of the
 // first remaining packet, or the log time if no packet remains.
-func (m *Machine) sweepPriority(r *repo, priority Priority, limit int) (ended int, oldest int64, err error) {
+func (m *Machine) sweepPriority(r *state.Repo, priority Priority, limit int) (ended int, oldest int64, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {
-		return 0, m.logTimeMs, nil
+		return 0, m.state.LogTimeMs, nil
 	}
 	// Ending a packet iterates over runs too, so this iterator needs its own cache.
-	w := runIterator{m: &m.View, r: r, priority: priority, cache: &m.sweepRuns, perScan: packetsPerScan}
-	w.cache.reset(s.First)
+	w := state.RunIterator{State: &m.state, R: r, Priority: priority, Cache: &m.sweepRuns, PerScan: state.PacketsPerScan}
+	w.Cache.Reset(s.First)
 	for {
-		x, err := w.next()
+		x, err := w.Next()
 		if err != nil || x == nil {
-			return ended, m.logTimeMs, err
+			return ended, m.state.LogTimeMs, err
 		}
 		for i := x.IndexAbove(s.First - 1); i < len(x.Packets); i++ {
 			if ended == limit {
-				return ended, m.logTimeMs, nil
+				return ended, m.state.LogTimeMs, nil
 			}
 			s.First = x.Packets[i].Seq // no retained packet is below it
 			n, nextCheckMs, err := m.sweepPacket(r, priority, x, i, limit-ended)
@@ -176,20 +177,20 @@ func (m *Machine) sweepPriority(r *repo, priority Priority, limit int) (ended in
 // a dead letter in each group that has not settled it. If it stays, nextCheckMs is its new time in
 // the age index. Redriven packets that wait before it end first and count towards limit. If they
 // use the limit up, the packet stays for the next sweep.
-func (m *Machine) sweepPacket(r *repo, priority Priority, x *record.Run, i, limit int) (ended int, nextCheckMs int64, err error) {
-	retentionMs := int64(m.limitsOf(r).RetentionMs)
-	if x.AcceptedMs+retentionMs > m.logTimeMs && !m.overRetentionBytes() {
+func (m *Machine) sweepPacket(r *state.Repo, priority Priority, x *record.Run, i, limit int) (ended int, nextCheckMs int64, err error) {
+	retentionMs := int64(m.state.LimitsOf(r).RetentionMs)
+	if x.AcceptedMs+retentionMs > m.state.LogTimeMs && !m.state.OverRetentionBytes() {
 		return 0, x.AcceptedMs, nil
 	}
 	h := x.Packet(i)
 	seq := h.Info.Seq
 	forMs, err := m.sweepExemptionMs(r, priority, seq)
 	if forMs = max(forMs, m.heldExemptionMs(r, &h)); forMs != 0 || err != nil {
-		return 0, max(x.AcceptedMs, m.logTimeMs-retentionMs+forMs), err
+		return 0, max(x.AcceptedMs, m.state.LogTimeMs-retentionMs+forMs), err
 	}
-	if m.levelCorrected() {
+	if m.state.LevelCorrected() {
 		if ended, err = m.sweepRedriven(r, priority, seq, limit); err != nil || ended == limit {
-			return ended, m.logTimeMs, err
+			return ended, m.state.LogTimeMs, err
 		}
 	}
 	if err := m.sweepInLanes(r, priority, &h); err != nil {
@@ -203,9 +204,9 @@ func (m *Machine) sweepPacket(r *repo, priority Priority, x *record.Run, i, limi
 
 // sweepInLanes expires a packet in every lane in which it waits. Below LevelCorrected it also expires the redriven
 // packets ahead of that packet.
-func (m *Machine) sweepInLanes(r *repo, priority Priority, h *record.Packet) error {
-	for _, g := range m.groupsOf(r) {
-		l, waits, err := m.loadLaneAndWaits(g, r, priority, h.Info.Seq)
+func (m *Machine) sweepInLanes(r *state.Repo, priority Priority, h *record.Packet) error {
+	for _, g := range m.state.GroupsOf(r) {
+		l, waits, err := m.state.LoadLaneAndWaits(g, r, priority, h.Info.Seq)
 		if err != nil {
 			return err
 		}
@@ -223,9 +224,9 @@ func (m *Machine) sweepInLanes(r *repo, priority Priority, h *record.Packet) err
 }
 
 // sweepRedriven ends at most limit redriven packets that wait before a sequence.
-func (m *Machine) sweepRedriven(r *repo, priority Priority, before Seq, limit int) (ended int, err error) {
-	for _, g := range m.groupsOf(r) {
-		l, err := m.loadLane(g, r)
+func (m *Machine) sweepRedriven(r *state.Repo, priority Priority, before Seq, limit int) (ended int, err error) {
+	for _, g := range m.state.GroupsOf(r) {
+		l, err := m.state.LoadLane(g, r)
 		if err != nil {
 			return ended, err
 		}
@@ -237,9 +238,9 @@ func (m *Machine) sweepRedriven(r *repo, priority Priority, before Seq, limit in
 	return ended, nil
 }
 
-func (m *Machine) sweepRedrivenOfLane(g *group, r *repo, l *lane, priority Priority, before Seq, limit int) (ended int, err error) {
+func (m *Machine) sweepRedrivenOfLane(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, before Seq, limit int) (ended int, err error) {
 	for ; l.Redriven[priority] > 0 && ended < limit; ended++ {
-		list, err := m.listRedriven(g, r, priority, l.Cursors[priority], 1)
+		list, err := m.state.ListRedriven(g, r, priority, l.Cursors[priority], 1)
 		if err != nil || len(list) == 0 || list[0].Seq > before {
 			return ended, err
 		}
@@ -253,27 +254,29 @@ func (m *Machine) sweepRedrivenOfLane(g *group, r *repo, l *lane, priority Prior
 // sweepExemptionMs returns for how long any lane protects a packet, or a redriven packet before it,
 // from the sweep. It checks only each lane's first redriven packet: a lane that protects any of
 // them protects the first.
-func (m *Machine) sweepExemptionMs(r *repo, priority Priority, seq Seq) (forMs int64, err error) {
-	exemption := func(l *lane, priority Priority, seq Seq) int64 { return m.retentionExemptionMs(r, l, priority, seq) }
+func (m *Machine) sweepExemptionMs(r *state.Repo, priority Priority, seq Seq) (forMs int64, err error) {
+	exemption := func(l *state.Lane, priority Priority, seq Seq) int64 {
+		return m.retentionExemptionMs(r, l, priority, seq)
+	}
 	if forMs, err = m.longestExemption(r, priority, seq, exemption); forMs != 0 || err != nil {
 		return forMs, err
 	}
-	for _, g := range m.groupsOf(r) {
-		l, err := m.loadLane(g, r)
+	for _, g := range m.state.GroupsOf(r) {
+		l, err := m.state.LoadLane(g, r)
 		if err != nil {
 			return 0, err
 		}
 		if l.Redriven[priority] == 0 {
 			continue
 		}
-		list, err := m.listRedriven(g, r, priority, l.Cursors[priority], 1)
+		list, err := m.state.ListRedriven(g, r, priority, l.Cursors[priority], 1)
 		if err != nil {
 			return 0, err
 		}
 		if len(list) > 0 && list[0].Seq < seq {
-			forMs = max(forMs, l.exemptionMs(priority, list[0].Seq))
-			if m.levelCorrected() && !m.overRetentionBytes() { // a redrive in place may have restarted its retention
-				forMs = max(forMs, list[0].DeadlineMs-m.logTimeMs)
+			forMs = max(forMs, l.ExemptionMs(priority, list[0].Seq))
+			if m.state.LevelCorrected() && !m.state.OverRetentionBytes() { // a redrive in place may have restarted its retention
+				forMs = max(forMs, list[0].DeadlineMs-m.state.LogTimeMs)
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // Runs do not store kinds. So a group that filters by kind has one record in the taken table for each
@@ -13,13 +14,13 @@ import (
 
 // updateTakers lists a group that filters by kind in the repository's record while its lane has
 // unsettled packets.
-func (m *Machine) updateTakers(g *group, r *repo, l *lane) {
-	if l.byKind {
-		m.setTaker(r, g.Cfg.ID, hasAnyWaiting(r, l))
+func (m *Machine) updateTakers(g *state.Group, r *state.Repo, l *state.Lane) {
+	if l.ByKind {
+		m.setTaker(r, g.Cfg.ID, state.HasAnyWaiting(r, l))
 	}
 }
 
-func (m *Machine) setTaker(r *repo, id GroupID, listed bool) {
+func (m *Machine) setTaker(r *state.Repo, id GroupID, listed bool) {
 	if r.Takers == nil && !listed {
 		return
 	}
@@ -40,23 +41,14 @@ func (m *Machine) setTaker(r *repo, id GroupID, listed bool) {
 	m.touchRepo(r)
 }
 
-func hasAnyWaiting(r *repo, l *lane) bool {
-	for priority := range Priority(Priorities) {
-		if hasWaiting(r, l, priority) {
-			return true
-		}
-	}
-	return false
-}
-
 // takePublished queues the last packet of m.newRuns[priority] for a group that filters by kind.
-func (m *Machine) takePublished(g *group, r *repo, priority Priority) error {
-	l, err := m.loadLane(g, r)
+func (m *Machine) takePublished(g *state.Group, r *state.Repo, priority Priority) error {
+	l, err := m.state.LoadLane(g, r)
 	if err != nil {
 		return err
 	}
 	x := m.newRuns[priority].Packet(len(m.newRuns[priority].Packets) - 1)
-	if !hasWaiting(r, l, priority) {
+	if !state.HasWaiting(r, l, priority) {
 		l.Cursors[priority] = x.Info.Seq - 1
 	}
 	m.take(g, r, l, priority, &x)
@@ -64,32 +56,32 @@ func (m *Machine) takePublished(g *group, r *repo, priority Priority) error {
 }
 
 // take adds a packet above the cursor to the lane of a group that filters by kind.
-func (m *Machine) take(g *group, r *repo, l *lane, priority Priority, x *record.Packet) {
+func (m *Machine) take(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, x *record.Packet) {
 	m.vbuf = record.AppendTaken(m.vbuf[:0], x)
-	m.eff.setNew(m.keys.Taken(g.Cfg.ID, r.id, priority, x.Info.Seq), m.vbuf)
+	m.eff.setNew(m.state.Keys.Taken(g.Cfg.ID, r.ID, priority, x.Info.Seq), m.vbuf)
 	l.Taken[priority]++
-	l.dirty = true
+	l.Dirty = true
 	m.addWaiting(g, priority, 1)
 	m.touchLane(g, r, l)
 	m.updateTakers(g, r, l)
 }
 
 // deleteTaken deletes a packet's record, if the lane has such records.
-func (m *Machine) deleteTaken(g *group, r *repo, l *lane, priority Priority, seq Seq) {
-	if l.byKind {
-		m.eff.delete(m.keys.Taken(g.Cfg.ID, r.id, priority, seq))
+func (m *Machine) deleteTaken(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, seq Seq) {
+	if l.ByKind {
+		m.eff.delete(m.state.Keys.Taken(g.Cfg.ID, r.ID, priority, seq))
 		l.Taken[priority]--
-		l.dirty = true
+		l.Dirty = true
 	}
 }
 
 // leaveLane removes a waiting published packet from a lane. The packet must not be the lane's head. The caller
 // must also remove the packet from its run, or add a gap.
-func (m *Machine) leaveLane(g *group, r *repo, l *lane, priority Priority, h *record.Packet) error {
-	if g.hasCounted(r.id, priority, h.Info.Seq, h.Ref.Index) {
+func (m *Machine) leaveLane(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, h *record.Packet) error {
+	if g.HasCounted(r.ID, priority, h.Info.Seq, h.Ref.Index) {
 		m.subtractWaiting(g, priority, 1)
 	}
-	if l.byKind {
+	if l.ByKind {
 		m.deleteTaken(g, r, l, priority, h.Info.Seq)
 		m.touchLane(g, r, l)
 	}

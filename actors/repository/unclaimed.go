@@ -5,34 +5,29 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
 // A stored packet is unclaimed if it waits in no lane. Usually the cursors show that, and
 // advanceCursor deletes the packets in the pass that settles them. This file has the general case:
 // some groups filter by kind, the namespace keeps settled packets, or a seek may need them again.
 
-// cursorsDecide reports whether the packets that the group passes in a repository are deleted exactly
-// if all other cursors are past them too.
-func (g *group) cursorsDecide(r *repo) bool {
-	return !g.byKind() && !r.HasTakers() && g.ns.limits.KeepMs == 0 && g.ns.heldFromMs(r) == notHeld
-}
-
 // advanceAndRelease is advanceCursor for the general case.
-func (m *Machine) advanceAndRelease(g *group, r *repo, l *lane, priority Priority, to Seq) error {
-	list, err := m.listPublished(g, r, l, priority, l.Cursors[priority], to, math.MaxInt)
+func (m *Machine) advanceAndRelease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, to Seq) error {
+	list, err := m.state.ListPublished(g, r, l, priority, l.Cursors[priority], to, math.MaxInt)
 	if err != nil {
 		return err
 	}
 	passed := uint64(0)
 	for i := range list {
-		if g.hasCounted(r.id, priority, list[i].Info.Seq, list[i].Ref.Index) {
+		if g.HasCounted(r.ID, priority, list[i].Info.Seq, list[i].Ref.Index) {
 			passed++
 		}
 		m.deleteTaken(g, r, l, priority, list[i].Info.Seq)
 	}
-	sparse, more := l.isSparse(priority), l.byKind // such a cursor need not reach the priority's last sequence
+	sparse, more := l.IsSparse(priority), l.ByKind // such a cursor need not reach the priority's last sequence
 	if !more {
-		next, err := m.listPublished(g, r, l, priority, to, math.MaxUint64, 1)
+		next, err := m.state.ListPublished(g, r, l, priority, to, math.MaxUint64, 1)
 		if more = len(next) > 0; err != nil {
 			return err
 		}
@@ -46,30 +41,30 @@ func (m *Machine) advanceAndRelease(g *group, r *repo, l *lane, priority Priorit
 
 // releasePassed handles packets that have just left the group's lane. Each packet that no lane claims is deleted or
 // becomes a kept packet. If the list is sparse, other stored packets may lie between the listed packets.
-func (m *Machine) releasePassed(g *group, r *repo, priority Priority, list []record.Packet, sparse bool) error {
+func (m *Machine) releasePassed(g *state.Group, r *state.Repo, priority Priority, list []record.Packet, sparse bool) error {
 	if len(list) == 0 {
 		return nil
 	}
-	c, err := m.claimsAbove(r, priority, list[0].Info.Seq-1)
+	c, err := m.state.ClaimsAbove(r, priority, list[0].Info.Seq-1)
 	if err != nil {
 		return err
 	}
 	var gone []Seq
-	kept, previous, heldMs := record.KeptRange{Repo: r.id, Priority: priority}, -1, g.ns.heldFromMs(r)
+	kept, previous, heldMs := record.KeptRange{Repo: r.ID, Priority: priority}, -1, g.Namespace.HeldFromMs(r)
 	for i := range list {
 		x := &list[i]
-		switch claimed, err := c.has(x.Info.Seq); {
+		switch claimed, err := c.Has(x.Info.Seq); {
 		case err != nil:
 			return err
 		case claimed:
-		case g.ns.limits.KeepMs == 0 && x.AcceptedMs < heldMs || m.isOverdue(g.ns, x) && m.heldExemptionMs(r, x) == 0:
+		case g.Namespace.Limits.KeepMs == 0 && x.AcceptedMs < heldMs || m.isOverdue(g.Namespace, x) && m.heldExemptionMs(r, x) == 0:
 			if gone = append(gone, x.Info.Seq); g.Removal.Since != 0 && x.Info.Flags&record.PacketHasID != 0 {
 				m.rememberDropped(r, x.Info.Seq, x.AcceptedMs)
 			}
 		default:
 			adjacent := previous == i-1 && (!sparse || x.Info.Seq == kept.Last+1)
 			m.extendKept(r, &kept, x.Info.Seq, adjacent)
-			m.addSpare(g.ns, x.Info.Size())
+			m.addSpare(g.Namespace, x.Info.Size())
 			previous = i
 		}
 	}
@@ -78,22 +73,22 @@ func (m *Machine) releasePassed(g *group, r *repo, priority Priority, list []rec
 }
 
 // isOverdue reports whether a packet is past its own time to live or its retention.
-func (m *Machine) isOverdue(ns *namespaceState, x *record.Packet) bool {
-	return x.Info.ExpireMs != 0 && x.Info.ExpireMs <= m.logTimeMs || x.AcceptedMs+int64(ns.limits.RetentionMs) <= m.logTimeMs
+func (m *Machine) isOverdue(ns *state.Namespace, x *record.Packet) bool {
+	return x.Info.ExpireMs != 0 && x.Info.ExpireMs <= m.state.LogTimeMs || x.AcceptedMs+int64(ns.Limits.RetentionMs) <= m.state.LogTimeMs
 }
 
 // deleteUnclaimed deletes unclaimed packets, given in order. It ignores those that are not stored.
 // The oldest ones of the priority go without a rewrite of their runs.
-func (m *Machine) deleteUnclaimed(r *repo, priority Priority, seqs []Seq) error {
+func (m *Machine) deleteUnclaimed(r *state.Repo, priority Priority, seqs []Seq) error {
 	for s := &r.Priorities[priority]; len(seqs) > 0; seqs = seqs[1:] {
 		if s.Count == 0 {
 			return nil
 		}
-		w := m.iterateRuns(r, nil, priority, s.First)
-		if seqs[0] > s.First+packetsPerScan {
-			w.perScan = 1 // do not read ahead, because the scan might iterate over the tombstones of deleted runs
+		w := m.state.IterateRuns(r, nil, priority, s.First)
+		if seqs[0] > s.First+state.PacketsPerScan {
+			w.PerScan = 1 // do not read ahead, because the scan might iterate over the tombstones of deleted runs
 		}
-		x, err := w.next()
+		x, err := w.Next()
 		if err != nil || x == nil {
 			return err
 		}
@@ -109,9 +104,9 @@ func (m *Machine) deleteUnclaimed(r *repo, priority Priority, seqs []Seq) error 
 }
 
 // removeAndRelease is like removePriority, but also handles filters, gaps and kept packets.
-func (m *Machine) removeAndRelease(g *group, r *repo, l *lane, priority Priority, limit int) (n int, done bool, err error) {
+func (m *Machine) removeAndRelease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, limit int) (n int, done bool, err error) {
 	limit = max(limit, 1)
-	list, err := m.listPublished(g, r, l, priority, l.Cursors[priority], math.MaxUint64, limit)
+	list, err := m.state.ListPublished(g, r, l, priority, l.Cursors[priority], math.MaxUint64, limit)
 	if err != nil {
 		return 0, false, err
 	}
@@ -119,39 +114,32 @@ func (m *Machine) removeAndRelease(g *group, r *repo, l *lane, priority Priority
 		l.Cursors[priority] = list[n].Info.Seq
 		m.deleteTaken(g, r, l, priority, list[n].Info.Seq)
 	}
-	return n, n < limit, m.releasePassed(g, r, priority, list[:n], l.isSparse(priority))
+	return n, n < limit, m.releasePassed(g, r, priority, list[:n], l.IsSparse(priority))
 }
 
 // From LevelManaged on, a full backlog evicts its oldest unclaimed packets to make room for a new packet. A packet
 // is unclaimed if no group takes it, or if all its groups have settled it. A namespace without groups evicts
 // nothing, because all its packets wait for the first group.
 
-// An entry may examine evictionsPerEntry stored packets, and evictionsPerPacket more for each packet
-// that it publishes. If that is not enough, the packet is refused, and its next attempt continues.
-const (
-	evictionsPerEntry  = 4096
-	evictionsPerPacket = 4
-)
-
 // freed sums up the chosen packets that are not deleted yet.
-func (b *repoPublish) freed() packetTotals {
+func (b *repoPublish) freed() state.PacketTotals {
 	if b.eviction == nil {
-		return packetTotals{}
+		return state.PacketTotals{}
 	}
-	return b.eviction.freed
+	return b.eviction.Freed
 }
 
 // isFull reports whether the backlog limit refuses a packet, once the chosen packets are evicted.
 func (b *repoPublish) isFull(length int) bool {
 	freed := b.freed()
-	packets, bytes := b.r.RetainedPackets()-freed.packets, b.r.Bytes-freed.bytes
-	return packets >= b.ns.limits.BacklogPackets || bytes+uint64(length) > b.ns.limits.BacklogBytes && bytes > 0
+	packets, bytes := b.r.RetainedPackets()-freed.Packets, b.r.Bytes-freed.Bytes
+	return packets >= b.ns.Limits.BacklogPackets || bytes+uint64(length) > b.ns.Limits.BacklogBytes && bytes > 0
 }
 
 // makeRoom reports whether a packet fits into the full backlog after evictions.
 func (b *repoPublish) makeRoom(length int) (fits bool, err error) {
 	m := b.m
-	if !m.levelManaged() || len(b.ns.groups) == 0 {
+	if !m.state.LevelManaged() || len(b.ns.Groups) == 0 {
 		return false, nil
 	}
 	pending := slices.ContainsFunc(m.newRuns[:], func(x record.Run) bool { return len(x.Packets) > 0 })
@@ -175,18 +163,18 @@ func (b *repoPublish) makeRoom(length int) (fits bool, err error) {
 func (b *repoPublish) chooseEvictions(length int) (fits bool, err error) {
 	m := b.m
 	if b.eviction == nil {
-		b.eviction = m.newEviction(b.ns, b.r)
+		b.eviction = m.state.NewEviction(b.ns, b.r)
 	}
 	e := b.eviction
-	allowed := evictionsPerEntry + evictionsPerPacket*len(m.eff.Results.Publish) - m.examinedForEviction
+	allowed := state.EvictionsPerEntry + state.EvictionsPerPacket*len(m.eff.Results.Publish) - m.examinedForEviction
 	before := *e
-	e.allowed, fits = allowed, true
+	e.Allowed, fits = allowed, true
 	for fits && err == nil && b.isFull(length) {
-		fits, err = e.chooseOldest()
+		fits, err = e.ChooseOldest()
 	}
-	m.examinedForEviction += allowed - e.allowed
-	refused := !fits && e.allowed > 0 || fits && !b.ns.hasRoomFor(length, e.freed.bytes)
-	if refused && e.freed != before.freed {
+	m.examinedForEviction += allowed - e.Allowed
+	refused := !fits && e.Allowed > 0 || fits && !b.ns.HasRoomFor(length, e.Freed.Bytes)
+	if refused && e.Freed != before.Freed {
 		*e = before
 	}
 	return fits, err
@@ -199,20 +187,20 @@ func (b *repoPublish) evict() error {
 		return nil
 	}
 	b.eviction = nil
-	b.m.eff.Results.Evicted += int(e.freed.packets)
+	b.m.eff.Results.Evicted += int(e.Freed.Packets)
 	return b.m.evict(e, b.ns)
 }
 
 // evict deletes the chosen packets, and stores where the next search starts.
-func (m *Machine) evict(e *eviction, ns *namespaceState) error {
-	m.subtractSpare(ns, e.freed.bytes)
+func (m *Machine) evict(e *state.Eviction, ns *state.Namespace) error {
+	m.subtractSpare(ns, e.Freed.Bytes)
 	for priority := range Priority(Priorities) {
-		x := &e.priorities[priority]
-		if t := e.r.Takers; t != nil && x.after > t.Searched[priority] {
-			t.Searched[priority] = x.after
-			m.touchRepo(e.r)
+		x := &e.Priorities[priority]
+		if t := e.R.Takers; t != nil && x.After > t.Searched[priority] {
+			t.Searched[priority] = x.After
+			m.touchRepo(e.R)
 		}
-		if err := m.deleteUnclaimed(e.r, priority, x.chosen); err != nil {
+		if err := m.deleteUnclaimed(e.R, priority, x.Chosen); err != nil {
 			return err
 		}
 	}

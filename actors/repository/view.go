@@ -1,71 +1,12 @@
 package repository
 
 import (
-	"github.com/waystation/waystation/actors/repository/internal/record"
-	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/actors/repository/internal/view"
 )
 
-// View is the part of a [Machine] that reads: the partition's state, its caches, and the queries. It
-// has no [Effects], so neither its methods nor its callers can write. Everything that it caches can be
-// read again from the state. It is not safe for concurrent use, because queries fill the caches.
-type View struct {
-	keys  record.Keys
-	state Reader
-
-	// The Machine also reads through the View while it writes. These fields support such reads.
-	pending    *overlay                   // the writes so far; nil in a query
-	applying   bool                       // true if the pending writes belong to an entry, false for a spill
-	foundStart func(*group, *repo, *lane) // called when initCursorsAtTime has found a lane's start, except in a query
-
-	cfg               Config
-	groupSlots        []groupSlot // the groups of all namespaces, sorted by id
-	deletedGroups     []*group    // their records are still being removed; oldest first
-	defaultNamespace  namespaceState
-	namespaces        namespaceCache    // all others
-	droppedNamespaces []*namespaceState // their records are still being removed; oldest first
-	overview          namespaceIndex
-	deadLetters       uint64                      // of all groups, at the end of the last entry
-	deadByGroup       map[GroupID]heldDeadLetters // the parts of deadLetters that are not 0
-	filteredArrivals  map[GroupID]uint64          // the counts for GroupFlow.Arrived; they are not stored, so Apply must not depend on them
-	settingsIndex     uint64
-	takersBound       takersBound
-	fences            map[string]record.Fence
-	fencesByAge       []fenceByAge  // oldest first
-	buckets           []dedupBucket // of the default namespace; oldest first
-	sharedBuckets     []dedupBucket // of all other namespaces; sorted by id
-	stats             record.Stats
-	logTimeMs         int64
-	applied           uint64
-	spilled           uint64
-	carry             record.IDCarry
-	lastErase         uint64
-	erasedIDs         record.ErasedIDs
-	forgotten         uint64 // the number of unordered repositories deleted since the Machine was loaded
-	forgottenSeq      uint64 // an upper bound on the sequences of deleted unordered repositories
-	spillSurvey       spillSurvey
-	laggards          laggardHints
-	suspects          map[GroupID][]suspect
-	repos             *repoCache
-	repoFilter        keyFilter // of the repositories that have a record
-	lastProducer      string    // the last producer name, reused to avoid allocations
-
-	maxFilterBytes int // see Options
-
-	// oldestKeptMs holds the first time in each namespace's index of kept packets, if that is not empty.
-	oldestKeptMs map[namespace.ID]int64
-	// keptQueue holds the same namespaces by the time at which that packet is due, the first one first.
-	keptQueue []retentionDue
-
-	// Reused buffers:
-	scratchRuns    runCache // for an iteration that cannot use a lane's run cache
-	scratchOwner   runOwner
-	listsLane      bool // true during LanePackets, which may reuse scratchRuns
-	readAheadNames []string
-	probedRun      record.Run // for probeRun
-	peekedRepo     repo
-	lastSpilledRun spilledRun
-	lower, upper   []byte
-}
+// View answers the queries about a [Machine]'s partition, and cannot write. Package view has its methods.
+type View = view.View
 
 // Viewer provides access to a View. Its method calls f with the View, and returns f's error.
 type Viewer interface {
@@ -77,3 +18,109 @@ func Read[T any](v Viewer, read func(m *View) T) (x T) {
 	_ = v.View(func(m *View) error { x = read(m); return nil })
 	return x
 }
+
+// The types that callers share with packages view and state, which define and document them.
+//
+//nolint:revive // aliases
+type (
+	GrantResult    = view.GrantResult
+	LaneEvent      = view.LaneEvent
+	PublishPacket  = view.PublishPacket
+	EraseID        = view.EraseID
+	RepoInfo       = view.RepoInfo
+	RetainedPacket = view.RetainedPacket
+	MaintenanceDue = view.MaintenanceDue
+	Scope          = view.Scope
+	GroupTotal     = view.GroupTotal
+	RepoLoad       = view.RepoLoad
+	RepoScan       = view.RepoScan
+	LaneLoad       = view.LaneLoad
+	LaneDetail     = view.LaneDetail
+	NextPacket     = view.NextPacket
+	LaneCount      = view.LaneCount
+	GroupProgress  = view.GroupProgress
+	GroupFlow      = view.GroupFlow
+	LanePacket     = view.LanePacket
+	LanePage       = view.LanePage
+	LaneInfo       = view.LaneInfo
+	HeadInfo       = view.HeadInfo
+	Lease          = view.Lease
+	NamedRepo      = view.NamedRepo
+	Spelling       = view.Spelling
+	NamespaceUsage = view.NamespaceUsage
+	StoredPayload  = view.StoredPayload
+	PayloadWalk    = view.PayloadWalk
+	Output         = view.Output
+	WalkStep       = view.WalkStep
+	WatchedLane    = view.WatchedLane
+	FilterLoader   = view.FilterLoader
+	Lender         = view.Lender
+	Code           = state.Code
+	PublishResult  = state.PublishResult
+	GrantedPacket  = state.GrantedPacket
+	OpKind         = state.OpKind
+	DeadLetter     = state.DeadLetter
+	PacketState    = state.PacketState
+	PacketStatus   = state.PacketStatus
+	Result         = state.Result
+	SkipCause      = state.SkipCause
+	Reader         = state.Reader
+	NearReader     = state.NearReader
+	CorruptError   = state.CorruptError
+	Allowance      = state.Allowance
+	Replaced       = state.Replaced
+)
+
+// The constants of these types, and limits.
+const (
+	SpellingOpen     = view.SpellingOpen
+	SpellingTaken    = view.SpellingTaken
+	SpellingClosed   = view.SpellingClosed
+	OK               = state.OK
+	Duplicate        = state.Duplicate
+	Gap              = state.Gap
+	Fenced           = state.Fenced
+	UnknownProducer  = state.UnknownProducer
+	BacklogFull      = state.BacklogFull
+	TooOld           = state.TooOld
+	Stale            = state.Stale
+	Leased           = state.Leased
+	NotReady         = state.NotReady
+	Empty            = state.Empty
+	Halted           = state.Halted
+	UnknownGroup     = state.UnknownGroup
+	BadSettlement    = state.BadSettlement
+	Void             = state.Void
+	NameNotAllowed   = state.NameNotAllowed
+	UnknownNamespace = state.UnknownNamespace
+	NamespaceFull    = state.NamespaceFull
+	Paused           = state.Paused
+	Limited          = state.Limited
+	OpSet            = state.OpSet
+	OpDelete         = state.OpDelete
+	OpDeleteRange    = state.OpDeleteRange
+	OpSetNew         = state.OpSetNew
+	StateUnknown     = state.StateUnknown
+	StateWaiting     = state.StateWaiting
+	StateDone        = state.StateDone
+	StateDead        = state.StateDead
+	StateCancelled   = state.StateCancelled
+	StateNotTaken    = state.StateNotTaken
+	StatePassed      = state.StatePassed
+	StateSuperseded  = state.StateSuperseded
+	RecoveryIndexGap = state.RecoveryIndexGap
+	SkippedBySeek    = state.SkippedBySeek
+	SkippedByPurge   = state.SkippedByPurge
+	SkippedByDiscard = state.SkippedByDiscard
+	SkippedByCancel  = state.SkippedByCancel
+	LongDelayMs      = state.LongDelayMs
+)
+
+// KeyRange returns the range [lower, upper) of all keys of partition p.
+func KeyRange(p PartitionID) (lower, upper []byte) { return view.KeyRange(p) }
+
+// StepBack returns seq-n, but no less than the first sequence of seq's era.
+func StepBack(seq, n Seq) Seq { return view.StepBack(seq, n) }
+
+// ReadyCursorAt returns the cursor for ReadyLanes at which a priority's lanes start.
+func ReadyCursorAt(priority Priority) []byte { return view.ReadyCursorAt(priority) }

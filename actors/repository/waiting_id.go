@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
@@ -25,29 +26,29 @@ import (
 const WebhookIDMs = 4 * day
 
 // rememberPacketID records the id of the newly accepted packet. The last argument is the id's previous record, or zero.
-func (m *Machine) rememberPacketID(r *repo, p *commandPacket, known *record.ID) error {
-	x, from := record.ID{Seq: r.LastSeq, AtMs: m.logTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
-	if m.levelCombined() {
+func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, known *record.ID) error {
+	x, from := record.ID{Seq: r.LastSeq, AtMs: m.state.LogTimeMs, CRC: p.contentCRC}, wire.ProvenanceOf(p.fields)
+	if m.state.LevelCombined() {
 		x.Origin, x.ByContent = wire.ParsePlace(string(from.Origin)), from.IDByContent
 	}
 	switch {
 	case known.Seq != 0:
-		m.replaceID(r.id, p.id, x, known.AtMs)
-	case from.Webhook && m.levelInstantMarks():
+		m.replaceID(r.ID, p.id, x, known.AtMs)
+	case from.Webhook && m.state.LevelInstantMarks():
 		x.AtMs += WebhookIDMs
 		return m.storeWaitingID(r, p.id, x)
 	default:
-		m.rememberID(r.id, p.id, x)
+		m.rememberID(r.ID, p.id, x)
 	}
 	return nil
 }
 
 // storeWaitingID moves an id to the table of waiting ids, unless that has it for a newer packet.
-func (m *Machine) storeWaitingID(r *repo, id []byte, x record.ID) error {
-	if old, err := m.loadWaitingID(r, id); err != nil || old.Seq >= x.Seq {
+func (m *Machine) storeWaitingID(r *state.Repo, id []byte, x record.ID) error {
+	if old, err := m.state.LoadWaitingID(r, id); err != nil || old.Seq >= x.Seq {
 		return err
 	}
-	m.eff.set(m.keys.WaitingID(r.id, id), m.encodeIDRecord(x))
+	m.eff.set(m.state.Keys.WaitingID(r.ID, id), m.encodeIDRecord(x))
 	if !r.HasWaitingIDs {
 		r.HasWaitingIDs = true
 		m.touchRepo(r)
@@ -58,10 +59,10 @@ func (m *Machine) storeWaitingID(r *repo, id []byte, x record.ID) error {
 
 // scheduleIDCheck schedules the next pass over a repository's waiting ids: after a dedup window, but
 // within an hour, and no sooner than in ten minutes, because a pass reads all of them.
-func (m *Machine) scheduleIDCheck(r *repo) {
-	afterMs := min(max(m.dedupWindowMs(r.id), 10*minute), hour)
-	m.eff.set(m.keys.Recheck(m.logTimeMs+afterMs, r.id, 0), nil)
-	m.carry.Repos++
+func (m *Machine) scheduleIDCheck(r *state.Repo) {
+	afterMs := min(max(m.state.DedupWindowMs(r.ID), 10*minute), hour)
+	m.eff.set(m.state.Keys.Recheck(m.state.LogTimeMs+afterMs, r.ID, 0), nil)
+	m.state.Carry.Repos++
 	m.storeCarry()
 }
 
@@ -73,11 +74,11 @@ type storedID struct {
 
 // listIDs returns at most limit records of an id table in [lower, upper).
 func (m *Machine) listIDs(lower, upper []byte, limit int) (list []storedID, err error) {
-	err = scanChecked(m.scan, lower, upper, func(k, v []byte) (bool, error) {
+	err = state.ScanChecked(m.state.Scan, lower, upper, func(k, v []byte) (bool, error) {
 		x := storedID{key: bytes.Clone(k)}
 		err := x.Decode(v)
 		list = append(list, x)
-		return len(list) < limit, corruptIf(k, err)
+		return len(list) < limit, state.CorruptIf(k, err)
 	})
 	return list, err
 }
@@ -85,13 +86,13 @@ func (m *Machine) listIDs(lower, upper []byte, limit int) (list []storedID, err 
 // pruneWaitingIDs continues a pass over a repository's waiting ids for at most limit of them, and
 // deletes those whose packets no longer wait. task is the pass's key in the recheck index. r is nil if
 // its namespace was deleted.
-func (m *Machine) pruneWaitingIDs(r *repo, task []byte, limit int) (n int, err error) {
+func (m *Machine) pruneWaitingIDs(r *state.Repo, task []byte, limit int) (n int, err error) {
 	if r != nil && r.HasWaitingIDs {
-		from, _, err := m.get(task)
+		from, _, err := m.state.Get(task)
 		if err != nil {
 			return 0, err
 		}
-		lower := cloneKey(m.keys.WaitingID(r.id, from))
+		lower := state.CloneKey(m.state.Keys.WaitingID(r.ID, from))
 		prefix := lower[:len(lower)-len(from)]
 		list, err := m.listIDs(lower, storage.PrefixEnd(prefix), limit+1)
 		if err != nil {
@@ -123,18 +124,18 @@ func (m *Machine) pruneWaitingIDs(r *repo, task []byte, limit int) (n int, err e
 // index is the check of one. Each has exactly one.
 func (m *Machine) noteDeletedCheck(key []byte) {
 	if key[2] == record.TableRecheck && bytes.HasSuffix(key, make([]byte, 8)) {
-		m.carry.Repos--
+		m.state.Carry.Repos--
 		m.storeCarry()
 	}
 }
 
-func (m *Machine) deleteSettledIDs(r *repo, list []storedID) error {
-	w := waitCheck{m: &m.View, r: r}
+func (m *Machine) deleteSettledIDs(r *state.Repo, list []storedID) error {
+	w := state.WaitCheck{State: &m.state, R: r}
 	for _, x := range bySequence(list) {
-		if m.isRemembered(r, x.ID, m.logTimeMs) {
+		if m.state.IsRemembered(r, x.ID, m.state.LogTimeMs) {
 			continue
 		}
-		waits, err := w.waits(x.Seq)
+		waits, err := w.Waits(x.Seq)
 		if err != nil {
 			return err
 		}

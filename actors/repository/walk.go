@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 )
 
@@ -17,35 +18,35 @@ import (
 // laneMover applies one walk command.
 type laneMover struct {
 	m     *Machine
-	g     *group
+	g     *state.Group
 	mark  Mark
-	kinds kindFindings
+	kinds state.KindFindings
 	left  int // of the command's limit
 
 	// The lane that is being moved:
-	r        *repo
-	l        *lane
+	r        *state.Repo
+	l        *state.Lane
 	priority Priority
 }
 
 func (m *Machine) applyWalk(kind byte, body []byte) error {
 	d := decode.New(body)
-	var planned comparison
+	var planned state.Comparison
 	if kind != cmdWalk {
-		planned = comparison{d.Uvarint(), string(d.Bytes()), kind == cmdCompareAges}
+		planned = state.Comparison{Index: d.Uvarint(), By: string(d.Bytes()), LevelCombined: kind == cmdCompareAges}
 	}
-	g, limit := m.group(GroupID(d.Uvarint())), max(readLimit(&d), 1)
-	kinds := readKindFindings(&d, planned)
+	g, limit := m.state.Group(GroupID(d.Uvarint())), max(readLimit(&d), 1)
+	kinds := state.ReadKindFindings(&d, planned)
 	if d.Err() != nil {
 		return fmt.Errorf("decode walk: %w", d.Err())
 	}
-	if g == nil || !g.isWalking() {
+	if g == nil || !g.IsWalking() {
 		return nil
 	}
 	if err := m.storeTouched(); err != nil { // the scan must see the repositories that this entry has added
 		return err
 	}
-	if planned != m.comparisonOf(g) {
+	if planned != m.state.ComparisonOf(g) {
 		kinds = nil
 	}
 	w := g.Walk
@@ -55,8 +56,8 @@ func (m *Machine) applyWalk(kind byte, body []byte) error {
 	done, err := x.moveLanes()
 	w.Moving = false
 	if m.eff.Results.WorkDone += limit - x.left; done {
-		if w.Pending, w.At, w.Priority = w.Pending[1:], "", 0; !g.isWalking() {
-			g.ns.selection.endWalking(g)
+		if w.Pending, w.At, w.Priority = w.Pending[1:], "", 0; !g.IsWalking() {
+			g.Namespace.Selection.EndWalking(g)
 		} else if w.Pending[0].Kind == record.MarkCompare {
 			m.restartCompare(g)
 		}
@@ -68,7 +69,7 @@ func (m *Machine) applyWalk(kind byte, body []byte) error {
 // moveLanes continues the walk, and reports whether it has ended.
 func (x *laneMover) moveLanes() (done bool, err error) {
 	w, limit := x.g.Walk, x.left
-	names, err := x.m.reposToWalk(x.g, limit)
+	names, err := x.m.state.ReposToWalk(x.g, limit)
 	if err != nil {
 		return false, err
 	}
@@ -89,7 +90,7 @@ func (x *laneMover) moveLanes() (done bool, err error) {
 }
 
 func (x *laneMover) moveLane(name string) (done bool, err error) {
-	if !x.g.takesRepo(name) {
+	if !x.g.TakesRepo(name) {
 		return true, nil
 	}
 	if x.r, x.l, err = x.m.loadFreedLane(x.g, []byte(name)); err != nil {
@@ -105,7 +106,7 @@ func (x *laneMover) moveLane(name string) (done bool, err error) {
 			return false, err
 		}
 	}
-	if hasAnyWaiting(x.r, x.l) {
+	if state.HasAnyWaiting(x.r, x.l) {
 		x.m.touchLane(x.g, x.r, x.l) // it returns to the ready index
 	}
 	return true, nil
@@ -114,14 +115,14 @@ func (x *laneMover) moveLane(name string) (done bool, err error) {
 // moveForward takes the packets that the mark passes out of the lane, as a settlement would.
 func (x *laneMover) moveForward() (done bool, err error) {
 	m, g, r, l, priority := x.m, x.g, x.r, x.l, x.priority
-	if moves, err := m.passesHead(&x.mark, g, r, l, priority); !moves || err != nil {
+	if moves, err := m.state.PassesHead(&x.mark, g, r, l, priority); !moves || err != nil {
 		return true, err
 	}
 	limit := x.left
 	if limit <= 0 {
 		return false, nil
 	}
-	list, err := m.listWaiting(g, r, l, priority, l.Cursors[priority], math.MaxUint64-1, limit)
+	list, err := m.state.ListWaiting(g, r, l, priority, l.Cursors[priority], math.MaxUint64-1, limit)
 	if err != nil {
 		return false, err
 	}
@@ -133,7 +134,7 @@ func (x *laneMover) moveForward() (done bool, err error) {
 	x.skip(list[:n])
 	before := m.rewrittenPackets
 	err = m.advanceCursor(g, r, l, priority, list[n-1].Info.Seq)
-	x.left -= n + (m.rewrittenPackets-before)/packetsPerRecord
+	x.left -= n + (m.rewrittenPackets-before)/state.PacketsPerRecord
 	return n < limit, err
 }
 
@@ -141,10 +142,10 @@ func (x *laneMover) moveForward() (done bool, err error) {
 // mark's time must not be skipped, so it moves to the end of the lane.
 func (x *laneMover) skip(list []record.Packet) {
 	m, g, r, l := x.m, x.g, x.r, x.l
-	for i := 0; i < len(list) && m.levelInstantMarks(); i++ {
+	for i := 0; i < len(list) && m.state.LevelInstantMarks(); i++ {
 		p := &list[i]
-		if m.skips(&x.mark, l, x.priority, p) {
-			m.storeSkipped(g, r, p, skipCauseOf(x.mark.Kind))
+		if m.state.Skips(&x.mark, l, x.priority, p) {
+			m.storeSkipped(g, r, p, state.SkipCauseOf(x.mark.Kind))
 		} else if !m.skipIfMarked(g, r, l, x.priority, p) {
 			m.spillSeparately(p.Ref)
 			m.redriveToTail(g, r, l, &record.Dead{Priority: x.priority, Ref: p.Ref, RedriveOf: p.RedriveOf, EarlierSeqs: p.EarlierSeqs}, p.Info.Seq)
@@ -171,18 +172,18 @@ func (x *laneMover) revokeLease() {
 // moveBack makes the stored packets from the mark's time on wait again, newest first.
 func (x *laneMover) moveBack() (done bool, err error) {
 	m, r, l, priority := x.m, x.r, x.l, x.priority
-	floor, err := m.seekFloor(r, priority, &x.mark)
+	floor, err := m.state.SeekFloor(r, priority, &x.mark)
 	if err != nil {
 		return false, err
 	}
-	if l.byKind {
+	if l.ByKind {
 		return x.takeFound(floor)
 	}
 	if done, err := x.reopenGaps(floor); !done || err != nil {
 		return false, err
 	}
 	for {
-		list, err := m.listNewest(r, priority, floor, l.Cursors[priority], max(x.left, 1))
+		list, err := m.state.ListNewest(r, priority, floor, l.Cursors[priority], max(x.left, 1))
 		if err != nil || len(list) == 0 || x.left <= 0 {
 			return len(list) == 0, err
 		}
@@ -195,7 +196,7 @@ func (x *laneMover) moveBack() (done bool, err error) {
 // waitAgain moves the cursor back in a lane that does not filter by kind, and counts the listed packets as waiting again.
 func (x *laneMover) waitAgain(cursor Seq, list []record.Packet) error {
 	for i := range list {
-		if x.g.hasCounted(x.r.id, x.priority, list[i].Info.Seq, list[i].Ref.Index) {
+		if x.g.HasCounted(x.r.ID, x.priority, list[i].Info.Seq, list[i].Ref.Index) {
 			x.m.addWaiting(x.g, x.priority, 1)
 		}
 	}
@@ -211,8 +212,8 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 	if l.ParkThrough != 0 {
 		m.endParking(x.g, x.r, l)
 	}
-	l.Cursors[x.priority], l.Heads[x.priority], l.dirty = cursor, record.HeadAttempts{}, true
-	if !m.levelInstantMarks() {
+	l.Cursors[x.priority], l.Heads[x.priority], l.Dirty = cursor, record.HeadAttempts{}, true
+	if !m.state.LevelInstantMarks() {
 		l.InPlace[x.priority] = record.InPlaceRedrive{}
 	}
 	m.dropRunCache(x.r, l, x.priority)
@@ -228,16 +229,16 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 // packets.
 func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	m, r, l, priority := x.m, x.r, x.l, x.priority
-	span, top := x.kinds.find(r.id, priority), m.unreadThrough(x.g, r, l, priority)
+	span, top := x.kinds.Find(r.ID, priority), m.state.UnreadThrough(x.g, r, l, priority)
 	// Stop if the leader has not read all relevant packets, because the cursor may have advanced since the step was
 	// planned. Packets newer than the mark are irrelevant in two cases. In a lane without a record, the filter has
 	// rejected them. Above the cursor, none of them has been removed from the lane.
-	above, err := m.listStored(r, priority, max(span.high, floor), top, 1)
-	if err != nil || len(above) > 0 && ((!l.unstored || l.dirty) && above[0].Info.Seq <= l.Cursors[priority] || above[0].Ref.Index <= x.mark.Index) {
+	above, err := m.state.ListStored(r, priority, max(span.High, floor), top, 1)
+	if err != nil || len(above) > 0 && ((!l.Unstored || l.Dirty) && above[0].Info.Seq <= l.Cursors[priority] || above[0].Ref.Index <= x.mark.Index) {
 		return false, err
 	}
-	low := max(span.low, floor)
-	list, err := m.listStored(r, priority, low, min(span.high, top), maxLimit)
+	low := max(span.Low, floor)
+	list, err := m.state.ListStored(r, priority, low, min(span.High, top), state.MaxLimit)
 	if err != nil {
 		return false, err
 	}
@@ -245,7 +246,7 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	if list, err = x.selectMissing(list, &span); err != nil {
 		return false, err
 	}
-	more, err := m.hasStored(r, priority, floor, min(low, top))
+	more, err := m.state.HasStored(r, priority, floor, min(low, top))
 	switch {
 	case err != nil:
 		return false, err
@@ -253,29 +254,45 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 		err = x.rewind(min(low, l.Cursors[priority]), list)
 	case more && low < l.Cursors[priority]: // only the progress
 		x.revokeLease()
-		l.Cursors[priority], l.dirty = low, true
+		l.Cursors[priority], l.Dirty = low, true
 		m.touchLane(x.g, r, l)
 	}
 	for i := range list {
 		m.take(x.g, r, l, priority, &list[i])
 	}
-	if x.g.Walk.Compared = 0; more && m.levelCombined() {
+	if x.g.Walk.Compared = 0; more && m.state.LevelCombined() {
 		x.g.Walk.Compared = min(low, top)
 	}
 	return !more, err
 }
 
 // selectMissing returns the listed packets that match the group's filter but are not waiting in its lane.
-func (x *laneMover) selectMissing(list []record.Packet, span *kindSpan) (missing []record.Packet, err error) {
+func (x *laneMover) selectMissing(list []record.Packet, span *state.KindSpan) (missing []record.Packet, err error) {
 	for _, p := range list {
-		if !span.takes(p.Info.Seq) {
+		if !span.Takes(p.Info.Seq) {
 			continue
 		}
-		if waits, err := x.m.waitsFor(x.g, x.r, x.l, x.priority, p.Info.Seq); err != nil {
+		if waits, err := x.m.state.WaitsFor(x.g, x.r, x.l, x.priority, p.Info.Seq); err != nil {
 			return nil, err
 		} else if !waits {
 			missing = append(missing, p)
 		}
 	}
 	return missing, nil
+}
+
+// AddWalk adds a command that continues a group's walk. It requires [LevelManaged].
+func (e *EntryBuilder) AddWalk(s *WalkStep) {
+	kinds := s.Kinds
+	if s.NeedsPayloads() {
+		kinds = nil // Apply then stops at the first packet whose kind it needs
+	}
+	kind, body := byte(cmdWalk), []byte(nil)
+	if c := s.Comparison; c.By != "" {
+		kind, body = cmdCompare, record.AppendBytes(record.AppendUvarints(nil, c.Index), c.By)
+		if c.LevelCombined {
+			kind = cmdCompareAges
+		}
+	}
+	e.add(kind, kinds.Append(record.AppendUvarints(body, uint64(s.Group), uint64(s.Limit)), s.Comparison))
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/actors/repository/internal/view"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -21,7 +23,8 @@ func (c *testCluster) planWalk(limit uint32) *WalkStep {
 }
 
 func walkOf(step *WalkStep) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddWalk(step) } }
-func markOf(x Mark) func(*EntryBuilder)         { return func(e *EntryBuilder) { e.AddMark(&x) } }
+
+func markOf(x Mark) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddMark(&x) } }
 
 // walkAll ends all walks, and returns the number of steps.
 func (c *testCluster) walkAll(limit uint32) (steps int) {
@@ -107,7 +110,7 @@ func TestSeekHoldsPacketsUntilItsWalk(t *testing.T) {
 	c.dropDueKept()
 	testkit.Equal(t, "held", c.retainedSeqs("r"), []Seq{1, 2})
 	c.walkAll(10)
-	c.now += heldRecheckMs
+	c.now += state.HeldRecheckMs
 	c.dropDueKept()
 	testkit.Equal(t, "after the walk", answer(c.retainedSeqs("r"), c.take(1, "r"), c.backlogs("r")), answer([]Seq{1}, []Seq{1}, []uint64{0}))
 }
@@ -129,7 +132,7 @@ func TestMarksRunInOrder(t *testing.T) {
 func TestSeekCrossesTheGapOfARecovery(t *testing.T) {
 	rep := newReplica(t, Options{})
 	rep.apply(1, entry(5, together(selectionSettings(nil), publishOf("r", packet("x")))))
-	rep.m.applied = RecoveryIndexGap
+	rep.m.state.Applied = RecoveryIndexGap
 	rep.apply(RecoveryIndexGap+1, entry(5, together(publishOf("r", packet("x")), filteredGroup(1, ofRepos("r")))))
 	for i := range uint64(4) {
 		if step := testkit.Must(rep.m.PlanWalk(0, 1)); step != nil {
@@ -162,7 +165,7 @@ func TestWalkOfAnUninterestedGroupWritesNoLane(t *testing.T) {
 func TestWalkWithUnreadablePayloads(t *testing.T) {
 	c := newCluster(t)
 	c.do(selectionSettings(nil))
-	c.do(publishOf("r", kinded("b", strings.Repeat("x", maxWalkBytes/2)), kinded("b", strings.Repeat("x", maxWalkBytes/2)), kinded("b", strings.Repeat("x", maxWalkBytes/2))))
+	c.do(publishOf("r", kinded("b", strings.Repeat("x", view.MaxWalkBytes/2)), kinded("b", strings.Repeat("x", view.MaxWalkBytes/2)), kinded("b", strings.Repeat("x", view.MaxWalkBytes/2))))
 	c.do(filteredGroup(1, ofKinds("a")))
 	step, failure, reads := testkit.Must(c.first().PlanWalk(0, 10)), errors.New("no disk"), 0
 	testkit.Equal(t, "error", errors.Is(step.ReadKinds(func(Ref) ([]byte, error) { return nil, failure }), failure), true)
@@ -175,11 +178,11 @@ func TestWalkWithUnreadablePayloads(t *testing.T) {
 }
 
 func TestSelectionGoldenBytes(t *testing.T) {
-	m := &Machine{View: View{keys: record.Keys{Partition: 0x0102}}}
+	m := &Machine{state: state.Partition{Keys: record.Keys{Partition: 0x0102}}}
 	walk := &record.Walk{Requests: []uint64{300}, Sought: true, Pending: []Mark{{Kind: MarkPurge, AtMs: 1000, Index: 9}}, At: "r", Priority: 1}
 	taken := record.Packet{Info: record.RunPacket{Seq: 5, Offset: 50, Length: 20, CRC: 0xdeadbeef}, Ref: Ref{Index: 7, Base: 40}, AcceptedMs: 1000}
 	kept := &record.KeptRange{Repo: "r", Priority: PriorityLow, First: 3, Last: 8}
-	step := &WalkStep{Group: 2, limit: 128, kinds: kindFindings{{repo: "r", priority: 1, low: 4, high: 10, taken: []Seq{5, 9}}}}
+	step := &WalkStep{Group: 2, Limit: 128, Kinds: state.KindFindings{{Repo: "r", Priority: 1, Low: 4, High: 10, Taken: []Seq{5, 9}}}}
 	command := func(add func(*EntryBuilder)) []byte {
 		data := entry(0, add)
 		return data[len(entry(0, func(*EntryBuilder) {})):]
@@ -192,10 +195,10 @@ func TestSelectionGoldenBytes(t *testing.T) {
 		{command(walkOf(step)), "19010b000000 02 8001 0172 01 04 06 02 0104"},
 		{command(func(e *EntryBuilder) { e.AddDropKept(5, 128) }), "1a0103000000 05 8001"},
 		{(&record.Group{Walk: walk}).Append(nil)[:14], "02 01ac02 01 01 02e80709 0172 01 00"},
-		{cloneKey(m.keys.Taken(2, "r", PriorityNormal, 5)), "01021b 720001 00000002 01 0000000000000005"},
+		{state.CloneKey(m.state.Keys.Taken(2, "r", PriorityNormal, 5)), "01021b 720001 00000002 01 0000000000000005"},
 		{record.AppendTaken(nil, &taken), "01 07 e807 28 1e 01 00 05 0a 14 efbeadde"},
-		{cloneKey(m.keys.Kept(kept)), "01021c 720001 02 0000000000000008 0000000000000003"},
-		{kept.AppendKey(cloneKey(m.keys.KeptAge(5, 1000))), "01021d 00000005 00000000000003e8 720001 02 0000000000000008 0000000000000003"},
+		{state.CloneKey(m.state.Keys.Kept(kept)), "01021c 720001 02 0000000000000008 0000000000000003"},
+		{kept.AppendKey(state.CloneKey(m.state.Keys.KeptAge(5, 1000))), "01021d 00000005 00000000000003e8 720001 02 0000000000000008 0000000000000003"},
 		{(&record.Repo{LastSeq: 9, Takers: &record.Takers{Groups: []GroupID{2, 300}, Searched: [Priorities]Seq{0, 4, 0}}}).Append(nil), "01 40 09 00 00 02 02ac02 000400"},
 		{(&record.Lane{Taken: [Priorities]uint64{0, 2, 0}}).Append(nil), "01 00 000000 00 20 000200"},
 	} {
@@ -231,10 +234,11 @@ func FuzzSelectionCommands(f *testing.F) {
 func TestPurgeCountsTheRunsThatItRewrites(t *testing.T) {
 	m := newMeter(t, entryShape{}, selectionSettings(nil, ofKinds("a")))
 	for _, repo := range []string{"r", "s"} {
-		m.do(publishOf(repo, append(slices.Repeat([]*PublishPacket{kinded("b", "x")}, 10*packetsPerRecord), kinded("a", "x"))...))
+		m.do(publishOf(repo, append(slices.Repeat([]*PublishPacket{kinded("b", "x")}, 10*state.PacketsPerRecord), kinded("a", "x"))...))
 	}
 	m.do(func(e *EntryBuilder) { e.AddMark(&Mark{Group: 1, Request: 1, Kind: MarkPurge, Index: m.index}) })
 	step := testkit.Must(m.m.PlanWalk(0, 10))
 	m.do(func(e *EntryBuilder) { e.AddWalk(step) })
-	testkit.Equal(t, "left for the next step", m.m.unsettledTotal(m.m.group(1)), 1)
+	progress, _ := m.m.GroupProgress(1)
+	testkit.Equal(t, "left for the next step", progress.Unsettled, 1)
 }

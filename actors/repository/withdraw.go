@@ -2,9 +2,9 @@ package repository
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -86,13 +86,13 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode cancel or erase: %w", d.Err())
 	}
-	r, err := m.loadRepo(w.Repo)
+	r, err := m.state.LoadRepo(w.Repo)
 	if err != nil {
 		return err
 	}
 	out, revoked := WithdrawOutcome{Tag: w.Tag}, len(m.eff.Results.Revoked)
-	forgotten := kind == cmdErase && r.LastSeq == 0 && m.isUnordered(r) && uint64(w.Seq) <= m.forgottenSeq
-	if m.levelManaged() && m.namespace(namespace.Of(r.id)) != nil && w.Seq != 0 && (w.Seq <= r.LastSeq || forgotten) {
+	forgotten := kind == cmdErase && r.LastSeq == 0 && m.state.IsUnordered(r) && uint64(w.Seq) <= m.state.ForgottenSeq
+	if m.state.LevelManaged() && m.state.Namespace(namespace.Of(r.ID)) != nil && w.Seq != 0 && (w.Seq <= r.LastSeq || forgotten) {
 		x := withdrawal{m: m, r: r, cmd: &w, erase: kind == cmdErase}
 		if kind == cmdCancelInGroup {
 			err = x.cancelInGroup(&out)
@@ -111,7 +111,7 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 // groupNames returns the stored names of those groups that still exist.
 func (m *Machine) groupNames(ids []GroupID) (names []string) {
 	for _, id := range ids {
-		if g := m.group(id); g != nil {
+		if g := m.state.Group(id); g != nil {
 			names = append(names, g.Cfg.Name)
 		}
 	}
@@ -121,7 +121,7 @@ func (m *Machine) groupNames(ids []GroupID) (names []string) {
 // withdrawal is the state of one cancel or erase command.
 type withdrawal struct {
 	m     *Machine
-	r     *repo
+	r     *state.Repo
 	cmd   *Withdraw
 	erase bool
 	packetCopies
@@ -151,8 +151,8 @@ func (x *withdrawal) run() (err error) {
 		return x.remember()
 	}
 	if x.record.ErasedAt == m.index {
-		x.record.Seq, x.record.AtMs = x.seq, max(x.record.AtMs, m.logTimeMs, 1)
-		if m.levelInstantMarks() {
+		x.record.Seq, x.record.AtMs = x.seq, max(x.record.AtMs, m.state.LogTimeMs, 1)
+		if m.state.LevelInstantMarks() {
 			if err := x.outlastID(); err != nil {
 				return err
 			}
@@ -174,7 +174,7 @@ func (x *withdrawal) find() (err error) {
 		x.addSeqs(x.cmd.Seq)
 	}
 	if err == nil {
-		x.record, err = m.loadCancelRecord(r.id, x.seq)
+		x.record, err = m.state.LoadCancelRecord(r.ID, x.seq)
 	}
 	return err
 }
@@ -183,7 +183,7 @@ func (x *withdrawal) find() (err error) {
 // the other dead letters.
 func (x *withdrawal) removeCopy(c *packetCopy) error {
 	m, r := x.m, x.r
-	g := m.group(c.group)
+	g := m.state.Group(c.group)
 	if g == nil {
 		return x.removeCopyOfDeleted(c)
 	}
@@ -193,11 +193,11 @@ func (x *withdrawal) removeCopy(c *packetCopy) error {
 	}
 	if c.dead != nil {
 		if l.BlockedSeq == c.seq {
-			l.BlockedSeq, l.dirty = 0, true // the packet is still the lane's head, and is removed next
+			l.BlockedSeq, l.Dirty = 0, true // the packet is still the lane's head, and is removed next
 		} else if !x.erase {
 			return nil
 		}
-		m.deleteDeadLetter(g, r.id, c.seq, c.dead)
+		m.deleteDeadLetter(g, r.ID, c.seq, c.dead)
 		m.touchLane(g, r, l)
 		x.noteGroup(g, c.seq)
 		return nil
@@ -219,17 +219,17 @@ func (x *withdrawal) removePublished() error {
 	if x.published.Info.Seq == 0 {
 		return nil
 	}
-	waits, err := m.publishedWaits(r, priority, &x.published)
+	waits, err := m.state.PublishedWaits(r, priority, &x.published)
 	if err != nil || !waits && !x.removed && !x.erase {
 		return err
 	}
 	x.removed = x.removed || waits
-	for _, g := range m.namespaceOf(r).selection.walking {
+	for _, g := range m.state.NamespaceOf(r).Selection.Walking {
 		if err := x.noteIfSought(g); err != nil {
 			return err
 		}
 	}
-	for _, g := range m.groupsOf(r) {
+	for _, g := range m.state.GroupsOf(r) {
 		if err := x.removeFromGroup(g); err != nil {
 			return err
 		}
@@ -241,12 +241,12 @@ func (x *withdrawal) removePublished() error {
 }
 
 // noteIfSought records the packet as withdrawn from the group if a pending seek would queue it for the group again.
-func (x *withdrawal) noteIfSought(g *group) error {
+func (x *withdrawal) noteIfSought(g *state.Group) error {
 	m, r := x.m, x.r
-	if x.published.AcceptedMs < g.heldFromMs(r.id) || g.byKind() && (!m.levelInstantMarks() || !g.Cfg.Filter.TakesKind(string(x.cmd.Kind))) {
+	if x.published.AcceptedMs < g.HeldFromMs(r.ID) || g.ByKind() && (!m.state.LevelInstantMarks() || !g.Cfg.Filter.TakesKind(string(x.cmd.Kind))) {
 		return nil
 	}
-	l, err := m.cachedLane(g, r)
+	l, err := m.state.CachedLane(g, r)
 	if err != nil || m.skipIfMarked(g, r, l, x.priority, &x.published) {
 		return err
 	}
@@ -255,9 +255,9 @@ func (x *withdrawal) noteIfSought(g *group) error {
 }
 
 // removeFromGroup takes the published packet from a group, if it waits there.
-func (x *withdrawal) removeFromGroup(g *group) error {
+func (x *withdrawal) removeFromGroup(g *state.Group) error {
 	m, r, priority := x.m, x.r, x.priority
-	l, waits, err := m.loadLaneAndWaits(g, r, priority, x.seq)
+	l, waits, err := m.state.LoadLaneAndWaits(g, r, priority, x.seq)
 	if !waits || err != nil {
 		return err
 	}
@@ -270,16 +270,16 @@ func (x *withdrawal) removeFromGroup(g *group) error {
 
 // leaveLane revokes a lease on a waiting packet, and advances the cursor if the packet is the lane's
 // head. Otherwise the caller must remove it from the middle of the lane.
-func (x *withdrawal) leaveLane(g *group, l *lane, priority Priority, p *record.Packet) (head bool, err error) {
+func (x *withdrawal) leaveLane(g *state.Group, l *state.Lane, priority Priority, p *record.Packet) (head bool, err error) {
 	m, r, seq := x.m, x.r, p.Info.Seq
 	if !m.skipIfMarked(g, r, l, priority, p) {
 		x.noteGroup(g, seq)
 	}
-	if l.leaseCovers(priority, seq) && !invariant.Broken(invariant.CancelKeepsLease) {
+	if l.LeaseCovers(priority, seq) && !invariant.Broken(invariant.CancelKeepsLease) {
 		m.revokeLease(g, r, l, RevokedByCancel, seq)
-		x.record.Leased = insertSorted(x.record.Leased, g.Cfg.ID)
+		x.record.Leased = state.InsertSorted(x.record.Leased, g.Cfg.ID)
 	}
-	first, err := m.nextWaiting(g, r, l, priority, l.Cursors[priority])
+	first, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])
 	if err != nil || first.Info.Seq != seq {
 		return false, err
 	}
@@ -287,14 +287,14 @@ func (x *withdrawal) leaveLane(g *group, l *lane, priority Priority, p *record.P
 }
 
 // noteGroup records that a group has lost the packet, and wakes the callers that wait for it.
-func (x *withdrawal) noteGroup(g *group, seq Seq) {
+func (x *withdrawal) noteGroup(g *state.Group, seq Seq) {
 	x.m.wakeCallers(g, x.r, seq)
-	x.record.Groups, x.removed = insertSorted(x.record.Groups, g.Cfg.ID), true
+	x.record.Groups, x.removed = state.InsertSorted(x.record.Groups, g.Cfg.ID), true
 }
 
 // wakeCallers notifies the callers that wait for a removed packet. They otherwise notice only a change of the cursor (Effects.EachLaneChange).
-func (m *Machine) wakeCallers(g *group, r *repo, seq Seq) {
-	m.eff.Results.withdrawnKeys = append(m.eff.Results.withdrawnKeys, cloneKey(m.keys.Dead(g.Cfg.ID, r.id, seq)))
+func (m *Machine) wakeCallers(g *state.Group, r *state.Repo, seq Seq) {
+	m.eff.Results.withdrawnKeys = append(m.eff.Results.withdrawnKeys, state.CloneKey(m.state.Keys.Dead(g.Cfg.ID, r.ID, seq)))
 }
 
 // remember stores the cancellation, and restarts the dedup window of the packet's id.
@@ -303,8 +303,8 @@ func (x *withdrawal) remember() error {
 	if !x.record.Cancelled {
 		m.eff.Results.Cancelled++
 	}
-	x.record.Seq, x.record.AtMs, x.record.Cancelled = x.seq, max(m.logTimeMs, 1), true
-	if groups := m.namespaceOf(r).groups; len(groups) > 0 {
+	x.record.Seq, x.record.AtMs, x.record.Cancelled = x.seq, max(m.state.LogTimeMs, 1), true
+	if groups := m.state.NamespaceOf(r).Groups; len(groups) > 0 {
 		x.record.LastGroup = groups[len(groups)-1].Cfg.ID
 	}
 	if err := x.restartID(); err != nil {
@@ -321,7 +321,7 @@ func (x *withdrawal) restartID() error {
 	if len(x.cmd.ID) == 0 {
 		return nil
 	}
-	return x.m.extendID(x.r.id, x.cmd.ID, x.seq, x.cmd.ContentCRC, x.m.logTimeMs+x.m.dedupWindowMs(x.r.id))
+	return x.m.extendID(x.r.ID, x.cmd.ID, x.seq, x.cmd.ContentCRC, x.m.state.LogTimeMs+x.m.state.DedupWindowMs(x.r.ID))
 }
 
 // outlastID keeps the cancellation record for as long as the packet's id is known. A result or a webhook can
@@ -330,17 +330,9 @@ func (x *withdrawal) outlastID() error {
 	if len(x.cmd.ID) == 0 {
 		return nil
 	}
-	known, _, err := x.m.findID(x.r.id, x.cmd.ID, x.m.logTimeMs)
+	known, _, err := x.m.state.FindID(x.r.ID, x.cmd.ID, x.m.state.LogTimeMs)
 	if known.Seq == x.seq {
 		x.record.AtMs = max(x.record.AtMs, known.AtMs)
 	}
 	return err
-}
-
-// insertSorted adds v to a sorted list, unless the list has it.
-func insertSorted[T GroupID | Seq](list []T, v T) []T {
-	if at, found := slices.BinarySearch(list, v); !found {
-		return slices.Insert(list, at, v)
-	}
-	return list
 }

@@ -2,29 +2,30 @@ package repository
 
 import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
 // cancelInGroup removes a packet from one group, and sets the outcome. It writes a skip record instead of a
 // cancellation, because the other groups are not affected.
 func (x *withdrawal) cancelInGroup(out *WithdrawOutcome) error {
-	m, r, g := x.m, x.r, x.m.group(x.cmd.Group)
+	m, r, g := x.m, x.r, x.m.state.Group(x.cmd.Group)
 	if err := x.find(); err != nil {
 		return err
 	}
 	out.Seq, x.record = x.seq, record.Cancellation{}
-	if g == nil || !m.levelCostly() || g.ns.Cfg.ID != namespace.Of(r.id) || !g.takesRepo(r.id) {
+	if g == nil || !m.state.LevelCostly() || g.Namespace.Cfg.ID != namespace.Of(r.ID) || !g.TakesRepo(r.ID) {
 		return nil
 	}
-	if out.Walking = g.willMove(r.id); out.Walking {
+	if out.Walking = g.WillMove(r.ID); out.Walking {
 		return nil
 	}
 	if err := x.leaveGroup(g); err != nil {
 		return err
 	}
 	if !x.removed {
-		earlier, found, err := m.readOutcome(g.Cfg.ID, x.cmd.Repo, x.seq, m.logTimeMs)
-		if out.Cancelled = found && earlier.skipped == SkippedByCancel; out.Cancelled {
+		earlier, found, err := m.state.ReadOutcome(g.Cfg.ID, x.cmd.Repo, x.seq, m.state.LogTimeMs)
+		if out.Cancelled = found && earlier.Skipped == SkippedByCancel; out.Cancelled {
 			out.Groups = []string{g.Cfg.Name}
 		}
 		return err
@@ -36,7 +37,7 @@ func (x *withdrawal) cancelInGroup(out *WithdrawOutcome) error {
 }
 
 // leaveGroup removes the published packet and its redriven copy from the group's lane.
-func (x *withdrawal) leaveGroup(g *group) error {
+func (x *withdrawal) leaveGroup(g *state.Group) error {
 	for i := range x.copies {
 		if c := &x.copies[i]; c.group == g.Cfg.ID {
 			if err := x.removeCopy(c); err != nil {
@@ -47,7 +48,7 @@ func (x *withdrawal) leaveGroup(g *group) error {
 	if x.published.Info.Seq == 0 {
 		return nil
 	}
-	l, waits, err := x.m.loadLaneAndWaits(g, x.r, x.priority, x.seq)
+	l, waits, err := x.m.state.LoadLaneAndWaits(g, x.r, x.priority, x.seq)
 	if !waits || err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -205,7 +206,7 @@ func TestIDIsKnownWhileItsPacketWaits(t *testing.T) {
 		}
 		c.now += hour
 		c.housekeepAll(3)
-		testkit.Equal(t, "left", answer(c.records(record.TableWaitingID, record.TableCancelled, record.TableRecheck), c.first().carry.Repos), answer([]int{0, 0, 0}, uint64(0)))
+		testkit.Equal(t, "left", answer(c.records(record.TableWaitingID, record.TableCancelled, record.TableRecheck), c.first().state.Carry.Repos), answer([]int{0, 0, 0}, uint64(0)))
 	}
 }
 
@@ -226,7 +227,7 @@ func TestBucketsKeepTheirLengthBesideExpiredOnes(t *testing.T) {
 	c := newCancelCluster(t, nil)
 	for i := range 20 {
 		c.publishOne("a", packetWithID(fmt.Sprint(i)))
-		b := c.first().buckets[len(c.first().buckets)-1]
+		b := c.first().state.Buckets[len(c.first().state.Buckets)-1]
 		testkit.Equal(t, "length", b.EndMs-b.StartMs, 10*minute)
 		c.housekeepAll(10)
 		c.now += 10 * minute
@@ -234,7 +235,7 @@ func TestBucketsKeepTheirLengthBesideExpiredOnes(t *testing.T) {
 }
 
 func TestGoldenBytesOfCancel(t *testing.T) {
-	m := &Machine{View: View{keys: record.Keys{Partition: 0x0102}}}
+	m := &Machine{state: state.Partition{Keys: record.Keys{Partition: 0x0102}}}
 	w := &Withdraw{Repo: []byte("a"), Seq: 300, ID: []byte("x"), ContentCRC: 5, Ref: Ref{Index: 77, Base: 40, Offset: 41, Length: 9, CRC: 6}, Tag: 2}
 	cancelled := record.Cancellation{Seq: 300, AtMs: 1000, ErasedAt: 77, Cancelled: true, LastGroup: 9, Groups: []GroupID{1, 2}, Leased: []GroupID{2}}
 	command := func(add func(*EntryBuilder, *Withdraw)) []byte {
@@ -245,9 +246,9 @@ func TestGoldenBytesOfCancel(t *testing.T) {
 		"1f01100000000161ac02020001784d28290900000000": command((*EntryBuilder).AddErase),
 		"0101ac02e8074d090201020102":                   cancelled.Append(nil),
 		"010308e8070178":                               (&record.IDCarry{Repos: 3, Bucket: 8, EndMs: 1000, Next: []byte("x")}).Append(nil),
-		"010220610001000000000000012c":                 cloneKey(m.keys.Cancelled("a", 300)),
-		"01022161000178":                               cloneKey(m.keys.WaitingID("a", []byte("x"))),
-		"01022200000000000003e8610001000000000000012c": cloneKey(m.keys.Recheck(1000, "a", 300)),
+		"010220610001000000000000012c":                 state.CloneKey(m.state.Keys.Cancelled("a", 300)),
+		"01022161000178":                               state.CloneKey(m.state.Keys.WaitingID("a", []byte("x"))),
+		"01022200000000000003e8610001000000000000012c": state.CloneKey(m.state.Keys.Recheck(1000, "a", 300)),
 		"0180000000":                                   (&record.Repo{HasWaitingIDs: true}).Append(nil),
 	} {
 		testkit.Equal(t, "bytes", hex.EncodeToString(got), want)

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
 )
 
@@ -66,48 +67,48 @@ func (x *WorkerResult) Decode(b []byte) error {
 
 // storeResult stores a worker's result and extends the packet's id, so that a resend is a duplicate
 // for as long as the result exists.
-func (m *Machine) storeResult(g *group, r *repo, priority Priority, l *lane, q *SettleResult) error {
+func (m *Machine) storeResult(g *state.Group, r *state.Repo, priority Priority, l *state.Lane, q *SettleResult) error {
 	var x WorkerResult
 	if err := x.Decode(q.Result); err != nil {
 		return err
 	}
-	until := m.logTimeMs + int64(cmp.Or(g.Cfg.ResultTTL(x.Kind), m.cfg.ResultTTLMs))
-	bucket := m.bucketForResult(g.ns, until)
+	until := m.state.LogTimeMs + int64(cmp.Or(g.Cfg.ResultTTL(x.Kind), m.state.Cfg.ResultTTLMs))
+	bucket := m.bucketForResult(g.Namespace, until)
 	m.keepBucketUntil(bucket, until)
 	in := bucket.ID
-	o := record.Outcome{Flags: x.flags(), UntilMs: until, ID: m.hashID(x.ID), Data: x.Data}
+	o := record.Outcome{Flags: x.flags(), UntilMs: until, ID: m.state.HashID(x.ID), Data: x.Data}
 	if o.ID == 0 {
 		o.Flags &^= record.ResultHasID
 	}
 	m.vbuf = o.Append(m.vbuf[:0])
-	m.eff.set(m.keys.Result(in, g.Cfg.ID, r.id, q.Seq), m.vbuf)
+	m.eff.set(m.state.Keys.Result(in, g.Cfg.ID, r.ID, q.Seq), m.vbuf)
 	before, err := m.seqsBeforeRedrive(g, r, l, priority, q.Seq)
 	if err != nil {
 		return err
 	}
 	if len(x.ID) > 0 {
 		seq := q.Seq
-		if n := len(before); n > 0 && m.levelCorrected() {
+		if n := len(before); n > 0 && m.state.LevelCorrected() {
 			seq = before[n-1] // the original sequence, which all groups know
 		}
-		if err := cmp.Or(m.extendID(r.id, x.ID, seq, x.ContentCRC, until), m.limitReuse(r, x.ID, seq, until)); err != nil {
+		if err := cmp.Or(m.extendID(r.ID, x.ID, seq, x.ContentCRC, until), m.limitReuse(r, x.ID, seq, until)); err != nil {
 			return err
 		}
 	}
 	// Store redirects, so that the result is also found under the packet's earlier sequences.
 	m.vbuf = (&record.Outcome{Flags: record.ResultRedirect, UntilMs: until, To: q.Seq}).Append(m.vbuf[:0])
 	for _, seq := range before {
-		m.eff.set(m.keys.Result(in, g.Cfg.ID, r.id, seq), m.vbuf)
+		m.eff.set(m.state.Keys.Result(in, g.Cfg.ID, r.ID, seq), m.vbuf)
 	}
 	return nil
 }
 
 // seqsBeforeRedrive lists the earlier sequences of a redriven packet, newest first.
-func (m *Machine) seqsBeforeRedrive(g *group, r *repo, l *lane, priority Priority, seq Seq) ([]Seq, error) {
+func (m *Machine) seqsBeforeRedrive(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, seq Seq) ([]Seq, error) {
 	if l.Redriven[priority] == 0 {
 		return nil, nil
 	}
-	x, err := m.loadRedriven(g, r, priority, seq)
+	x, err := m.state.LoadRedriven(g, r, priority, seq)
 	if err != nil || x == nil {
 		return nil, err
 	}
@@ -117,13 +118,13 @@ func (m *Machine) seqsBeforeRedrive(g *group, r *repo, l *lane, priority Priorit
 // extendID keeps a packet's id until its result expires or its dedup window ends, whichever is
 // later. If a newer packet has the same id, the id stays with that packet.
 func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until int64) error {
-	windowMs := m.dedupWindowMs(repo)
+	windowMs := m.state.DedupWindowMs(repo)
 	at, extras := until-windowMs, record.IDExtras{}
 	// Below LevelCorrected the stored id is checked only if its dedup window may outlast the
 	// result. A result can then take the id from a newer packet, or shorten the time that another
 	// group's result gave it.
-	if m.levelCorrected() || at < m.logTimeMs {
-		known, found, err := m.findID(repo, id, m.logTimeMs)
+	if m.state.LevelCorrected() || at < m.state.LogTimeMs {
+		known, found, err := m.state.FindID(repo, id, m.state.LogTimeMs)
 		switch {
 		case err != nil:
 			return err
@@ -135,7 +136,7 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until in
 			}
 		}
 	}
-	if b := m.writeID(repo, id, record.ID{Seq: seq, AtMs: at, CRC: crc, IDExtras: extras}); m.levelCorrected() {
+	if b := m.writeID(repo, id, record.ID{Seq: seq, AtMs: at, CRC: crc, IDExtras: extras}); m.state.LevelCorrected() {
 		m.keepBucketUntil(b, at+windowMs) // another result has set the later time
 	}
 	return nil

@@ -236,5 +236,5 @@ func TestBelowTheLevelOnlyAResultExtendsItsBucket(t *testing.T) {
 	c.fail(1, "a")
 	c.redriveAll(1)
 	c.finish(1, "x", "ok")
-	testkit.Equal(t, "end", c.first().buckets[0].UntilMs, c.now+minute)
+	testkit.Equal(t, "end", c.first().state.Buckets[0].UntilMs, c.now+minute)
 }

@@ -19,12 +19,12 @@ var bugs = []bug{
 	{
 		name: "the spill is not made", promise: "P1",
 		file: "actors/repository/spill.go",
-		old:  "m.eff.set(m.keys.Spill(x.index, x.base, x.kind), m.vbuf)", new: "if x.kind != record.SpillRun { m.eff.set(m.keys.Spill(x.index, x.base, x.kind), m.vbuf) }",
+		old:  "m.eff.set(m.state.Keys.Spill(x.Index, x.Base, x.Kind), m.vbuf)", new: "if x.Kind != record.SpillRun { m.eff.set(m.state.Keys.Spill(x.Index, x.Base, x.Kind), m.vbuf) }",
 		pkg: "systemtest/crash", test: "TestPowerLoss",
 	},
 	{
 		name: "the spill leaves a packet out", promise: "P1",
-		file: "actors/repository/view_spill.go",
+		file: "actors/repository/internal/state/spill.go",
 		old:  "x.Packets[x.IndexAbove(r.Priorities[priority].First-1):]", new: "x.Packets[min(x.IndexAbove(r.Priorities[priority].First), len(x.Packets)-1):]",
 		pkg: "actors/repository", test: "TestMachineAgainstModel",
 	},
@@ -78,8 +78,8 @@ var bugs = []bug{
 	},
 	{
 		name: "a gap is let through", promise: "P2",
-		file: "actors/repository/view_repos.go",
-		old:  "case p.position > prod.Last+1:", new: "case p.position > prod.Last+1000:",
+		file: "actors/repository/internal/state/repo_reads.go",
+		old:  "case position > prod.Last+1:", new: "case position > prod.Last+1000:",
 		pkg: "actors/repository", test: "TestMachineAgainstModel",
 	},
 	{
@@ -103,19 +103,19 @@ var bugs = []bug{
 	{
 		name: "ids are not remembered", promise: "P3",
 		file: "actors/repository/waiting_id.go",
-		old:  "m.rememberID(r.id, p.id, x)", new: "_ = p.contentCRC",
+		old:  "m.rememberID(r.ID, p.id, x)", new: "_ = p.contentCRC",
 		pkg: "actors/repository", test: "TestMachineAgainstModel",
 	},
 	{
 		name: "an id is forgotten a millisecond early", promise: "P3",
-		file: "actors/repository/view_ids.go",
-		old:  "newest.AtMs+int64(ns.limits.DedupWindowMs) <= now {", new: "newest.AtMs+int64(ns.limits.DedupWindowMs) <= now+1 {",
+		file: "actors/repository/internal/state/ids.go",
+		old:  "newest.AtMs+int64(ns.Limits.DedupWindowMs) <= now {", new: "newest.AtMs+int64(ns.Limits.DedupWindowMs) <= now+1 {",
 		pkg: "actors/repository", test: "TestIDWindowEdge",
 	},
 	{
 		name: "an id is known a millisecond too long", promise: "P3",
-		file: "actors/repository/view_ids.go",
-		old:  "newest.AtMs+int64(ns.limits.DedupWindowMs) <= now {", new: "newest.AtMs+int64(ns.limits.DedupWindowMs) < now {",
+		file: "actors/repository/internal/state/ids.go",
+		old:  "newest.AtMs+int64(ns.Limits.DedupWindowMs) <= now {", new: "newest.AtMs+int64(ns.Limits.DedupWindowMs) < now {",
 		pkg: "actors/repository", test: "TestIDWindowEdge",
 	},
 	{
@@ -126,8 +126,8 @@ var bugs = []bug{
 	},
 	{
 		name: "ids of before a restart count as learned unread", promise: "P3",
-		file: "actors/repository/view_filters.go",
-		old:  "b.bloom.merge(l.filter)", new: "_ = l.filter",
+		file: "actors/repository/internal/view/filter_loader.go",
+		old:  "b.Bloom.Merge(l.filter)", new: "_ = l.filter",
 		pkg: "actors/repository", test: "TestLessons",
 	},
 	{
@@ -144,8 +144,8 @@ var bugs = []bug{
 	},
 	{
 		name: "a producer that was idle for long is known still", promise: "P3",
-		file: "actors/repository/view_repos.go",
-		old:  "if p == nil || m.idleExpired(p.SeenMs, m.logTimeMs) {", new: "if p == nil {",
+		file: "actors/repository/internal/state/repo_reads.go",
+		old:  "if p == nil || st.IdleExpired(p.SeenMs, st.LogTimeMs) {", new: "if p == nil {",
 		pkg: "actors/repository", test: "TestMachineAgainstModel",
 	},
 	{
@@ -187,7 +187,7 @@ var bugs = []bug{
 	{
 		name: "expiry leaves out lanes without an index", promise: "P6",
 		file: "actors/repository/expire.go",
-		old:  "if !waits || l.ttlExemptionMs(priority, seq) != 0 {", new: "if !waits || l.ttlExemptionMs(priority, seq) != 0 || !g.isIndexed(r.id) {",
+		old:  "if !waits || l.TTLExemptionMs(priority, seq) != 0 {", new: "if !waits || l.TTLExemptionMs(priority, seq) != 0 || !g.IsIndexed(r.ID) {",
 		pkg: "actors/repository", test: "TestRetentionBeforeBackfill",
 	},
 	{
@@ -199,7 +199,7 @@ var bugs = []bug{
 	{
 		name: "a blocked lane goes on", promise: "P7",
 		file: "actors/repository/order_policy.go",
-		old:  "l.BlockedSeq, l.BlockedPriority, l.dirty = seq, l.LeasePriority, true", new: "l.dirty = true",
+		old:  "l.BlockedSeq, l.BlockedPriority, l.Dirty = seq, l.LeasePriority, true", new: "l.Dirty = true",
 		pkg: "actors/repository", test: "TestMachineAgainstModel",
 	},
 	{
@@ -271,7 +271,7 @@ var bugs = []bug{
 	{
 		name: "a call's id is forgotten before its result", promise: "result",
 		file: "actors/repository/worker_result.go",
-		old:  "m.extendID(r.id, x.ID, seq, x.ContentCRC, until)", new: "m.extendID(r.id, x.ID, seq, x.ContentCRC, m.logTimeMs)",
+		old:  "m.extendID(r.ID, x.ID, seq, x.ContentCRC, until)", new: "m.extendID(r.ID, x.ID, seq, x.ContentCRC, m.state.LogTimeMs)",
 		pkg: "actors/repository", test: "TestResultKeepsItsID",
 	},
 }

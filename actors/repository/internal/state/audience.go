@@ -1,0 +1,161 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
+
+// selection is the part of a namespace's state that concerns filters and marks. It is not stored.
+type selection struct {
+	Filtered int          // how many groups have a filter
+	index    *filterIndex // of those groups; built at the first use after they have changed
+	Walking  []*Group     // groups with pending marks, sorted by id
+}
+
+// filterIndex finds a namespace's groups by repository and kind.
+type filterIndex struct {
+	unfiltered []*Group
+	Repos      *patternIndex[Audience]
+	Kinds      *kindIndex // of the groups that filter only by kind
+}
+
+// Audience holds the groups that take a class of repositories. Its lists are sorted by id, and never
+// change.
+type Audience struct {
+	Index    *filterIndex // the audience is outdated when its namespace has another index
+	ByCursor []*Group     // groups that take every packet, with or without a filter
+	ByRepo   []*Group     // those of them with a filter
+	Kinds    *kindIndex   // of the groups that filter by both repository and kind
+}
+
+type kindIndex = patternIndex[[]*Group]
+
+func (g *Group) IsFiltered() bool { return !g.Cfg.Filter.IsZero() }
+
+func (g *Group) ByKind() bool { return len(g.Cfg.Filter.Kinds) > 0 }
+
+// TakesRepo reports whether the group takes packets of the repository with this stored name.
+func (g *Group) TakesRepo(stored string) bool {
+	id, plain := namespace.Split(stored)
+	return id == namespace.Of(g.Cfg.Name) && g.Cfg.Filter.TakesRepo(plain)
+}
+
+func (s *selection) addGroup(g *Group) {
+	if s.index = nil; g.IsFiltered() {
+		s.Filtered++
+	}
+	if g.IsWalking() {
+		s.BeginWalking(g)
+	}
+}
+
+func (s *selection) removeGroup(g *Group) {
+	if s.index = nil; g.IsFiltered() {
+		s.Filtered--
+	}
+	s.EndWalking(g)
+}
+
+// BeginWalking adds g to s.walking. The list is sorted by id, because a restarted replica does not know the order of the marks.
+func (s *selection) BeginWalking(g *Group) { s.Walking = insertGroup(s.Walking, g) }
+
+func (s *selection) EndWalking(g *Group) {
+	s.Walking = slices.DeleteFunc(s.Walking, func(x *Group) bool { return x == g })
+}
+
+// Filters returns the index of a namespace that has groups with a filter.
+func (ns *Namespace) Filters() *filterIndex {
+	if ns.Selection.index != nil {
+		return ns.Selection.index
+	}
+	x := &filterIndex{}
+	var byRepo, onlyByKind []*Group
+	for _, g := range ns.Groups {
+		switch {
+		case len(g.Cfg.Filter.Repos) > 0:
+			byRepo = append(byRepo, g)
+		case g.ByKind():
+			onlyByKind = append(onlyByKind, g)
+		default:
+			x.unfiltered = append(x.unfiltered, g)
+		}
+	}
+	x.Repos = newPatternIndex(byRepo, func(g *Group) []string { return g.Cfg.Filter.Repos }, x.newAudience)
+	x.Kinds = NewKindIndex(onlyByKind)
+	ns.Selection.index = x
+	return x
+}
+
+// NewKindIndex returns nil if there are no groups.
+func NewKindIndex(groups []*Group) *kindIndex {
+	if len(groups) == 0 {
+		return nil
+	}
+	return newPatternIndex(groups, func(g *Group) []string { return g.Cfg.Filter.Kinds }, func(list []*Group) *[]*Group { return &list })
+}
+
+func (x *filterIndex) newAudience(groups []*Group) *Audience {
+	a := &Audience{Index: x, ByCursor: x.unfiltered}
+	var byKind []*Group
+	for _, g := range groups {
+		if g.ByKind() {
+			byKind = append(byKind, g)
+		} else {
+			a.ByRepo = append(a.ByRepo, g)
+		}
+	}
+	if a.Kinds = NewKindIndex(byKind); len(a.ByRepo) > 0 {
+		a.ByCursor = slices.Concat(x.unfiltered, a.ByRepo)
+		sortGroups(a.ByCursor)
+	}
+	return a
+}
+
+// UnfilteredGroups returns the namespace's groups without a filter, sorted by id.
+func (ns *Namespace) UnfilteredGroups() []*Group {
+	if ns.Selection.Filtered == 0 {
+		return ns.Groups
+	}
+	return ns.Filters().unfiltered
+}
+
+// AudienceOf returns a repository's audience, or nil if no group of the namespace has a filter.
+func (ns *Namespace) AudienceOf(r *Repo) *Audience {
+	if ns == nil || ns.Selection.Filtered == 0 {
+		return nil
+	}
+	if x := ns.Filters(); r.audience == nil || r.audience.Index != x {
+		r.audience = x.Repos.classOf(wire.BaseRepo(namespace.Plain(r.ID)))
+	}
+	return r.audience
+}
+
+// GroupsOfKind returns the audience's groups that filter by kind and take this one, in two lists.
+func (a *Audience) GroupsOfKind(kind []byte) (lists [2][]*Group) {
+	for i, x := range [...]*kindIndex{a.Index.Kinds, a.Kinds} {
+		if x != nil {
+			lists[i] = *x.ClassOfBytes(kind)
+		}
+	}
+	return lists
+}
+
+// TakersBound caches the result of MaxFilteredTakers.
+type TakersBound struct {
+	SettingsIndex uint64
+	Known         bool
+	Takers        int
+}
+
+// fewFilters is the number of groups with a filter up to which a tighter bound is not worth an index.
+const fewFilters = 8
+
+func (ns *Namespace) MaxFilteredTakers() int {
+	if ns.Selection.Filtered <= fewFilters {
+		return ns.Selection.Filtered
+	}
+	x := ns.Filters()
+	return min(x.Repos.maxMatches()+x.Kinds.maxMatches(), ns.Selection.Filtered)
+}

@@ -1,0 +1,19 @@
+package state
+
+import "github.com/waystation/waystation/actors/repository/internal/record"
+
+// The following methods report whether all replicas of the partition support a feature level.
+
+func (st *Partition) LevelCorrected() bool { return st.Cfg.FeatureLevel >= record.LevelCorrected }
+
+func (st *Partition) LevelWorkerRecords() bool {
+	return st.Cfg.FeatureLevel >= record.LevelWorkerRecords
+}
+
+func (st *Partition) LevelManaged() bool { return st.Cfg.FeatureLevel >= record.LevelManaged }
+
+func (st *Partition) LevelInstantMarks() bool { return st.Cfg.FeatureLevel >= record.LevelInstantMarks }
+
+func (st *Partition) LevelCostly() bool { return st.Cfg.FeatureLevel >= record.LevelCostly }
+
+func (st *Partition) LevelCombined() bool { return st.Cfg.FeatureLevel >= record.LevelCombined }

@@ -1,0 +1,133 @@
+package state
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
+
+// Comparison identifies the walk to which a step's values belong. It is zero if the walk does not compare packets.
+type Comparison struct {
+	Index         uint64
+	By            string
+	LevelCombined bool // true if the values follow the rules of LevelCombined
+}
+
+// ComparisonOf returns the comparison of a group's first pending mark, or zero for another kind of mark.
+func (st *Partition) ComparisonOf(g *Group) Comparison {
+	if x := &g.Walk.Pending[0]; x.Kind == record.MarkCompare {
+		return Comparison{x.Index, g.Cfg.NewestBy, st.LevelCombined()}
+	}
+	return Comparison{}
+}
+
+// FoundValue holds the fields of a payload that are needed to compare the packet.
+type FoundValue struct {
+	Hash     record.ValueHash
+	Metadata record.Metadata
+	Age      wire.Place
+}
+
+// FindValue extracts a packet's value for the given NewestBy setting. ok is false if the packet has no value.
+func FindValue(p *wire.Packet, by string, levelCombined bool) (v FoundValue, ok bool) {
+	if v.Hash, ok = (&record.Newest{NewestBy: by}).ValueOf(p, levelCombined); ok {
+		from := wire.ProvenanceOf(p.Raw)
+		v.Metadata, v.Age = record.AppendMetadata(nil, p, levelCombined), wire.ParsePlace(from.InheritedAge())
+	}
+	return v, ok
+}
+
+func (v *FoundValue) append(b []byte, c Comparison) []byte {
+	if b = record.AppendBytes(append(b, v.Hash[:]...), v.Metadata); c.LevelCombined {
+		b = record.AppendUvarints(b, v.Age.Cluster, v.Age.Seq)
+	}
+	return b
+}
+
+func readFoundValue(d *decode.Decoder, c Comparison) (v FoundValue) {
+	copy(v.Hash[:], d.Take(uint64(len(v.Hash))))
+	if v.Metadata.Decode(d.Bytes()) != nil {
+		d.Fail()
+	}
+	if c.LevelCombined {
+		v.Age = record.ReadPlace(d)
+	}
+	return v
+}
+
+// AddValue adds a packet to the span, if its payload has a value.
+func (s *KindSpan) AddValue(seq record.Seq, c Comparison, raw []byte) {
+	var p wire.Packet
+	_ = p.Parse(raw) // the packet was validated when it was published
+	if v, ok := FindValue(&p, c.By, c.LevelCombined); ok && raw != nil {
+		s.Taken, s.Values = append(s.Taken, seq), append(s.Values, v)
+	}
+}
+
+// KindFindings says which stored packets a group takes. It is sorted by repository and priority.
+type KindFindings []KindSpan
+
+// KindSpan covers all stored packets of a priority in (low, high].
+type KindSpan struct {
+	Repo      string
+	Priority  record.Priority
+	Low, High record.Seq
+	Taken     []record.Seq // sorted
+	Values    []FoundValue // only in a comparison: the value of each packet in the taken list
+}
+
+func (s *KindSpan) Takes(seq record.Seq) bool {
+	_, found := slices.BinarySearch(s.Taken, seq)
+	return found
+}
+
+// Find returns a priority's span, or an empty one.
+func (f KindFindings) Find(repo string, priority record.Priority) KindSpan {
+	at, found := slices.BinarySearchFunc(f, repo, func(s KindSpan, repo string) int {
+		return cmp.Or(strings.Compare(s.Repo, repo), cmp.Compare(s.Priority, priority))
+	})
+	if !found {
+		return KindSpan{}
+	}
+	return f[at]
+}
+
+func (f KindFindings) Append(b []byte, c Comparison) []byte {
+	for i := range f {
+		s := &f[i]
+		b = binary.AppendUvarint(append(record.AppendBytes(b, s.Repo), byte(s.Priority)), uint64(s.Low))
+		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(s.High-s.Low)), uint64(len(s.Taken)))
+		previous := s.Low
+		for _, seq := range s.Taken {
+			b, previous = binary.AppendUvarint(b, uint64(seq-previous)), seq
+		}
+		for _, v := range s.Values {
+			b = v.append(b, c)
+		}
+	}
+	return b
+}
+
+func ReadKindFindings(d *decode.Decoder, c Comparison) (f KindFindings) {
+	for d.More() {
+		s := KindSpan{Repo: string(d.Bytes()), Priority: record.Priority(d.Byte()), Low: record.Seq(d.Uvarint())}
+		s.High = s.Low + record.Seq(d.Uvarint())
+		for n, seq := d.Uvarint(), s.Low; n > 0 && d.Err() == nil; n-- {
+			seq += record.Seq(d.Uvarint())
+			s.Taken = append(s.Taken, seq)
+		}
+		for c.By != "" && len(s.Values) < len(s.Taken) {
+			s.Values = append(s.Values, readFoundValue(d, c))
+		}
+		if s.Priority >= record.Priorities || s.High < s.Low {
+			d.Fail()
+		}
+		f = append(f, s)
+	}
+	return f
+}

@@ -1,0 +1,95 @@
+package state
+
+import (
+	"cmp"
+	"encoding/binary"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
+
+// MayReuse reports whether a new packet can be treated as a duplicate of the known packet with the same content.
+// justAccepted is true if the current command accepted the known packet, whose run is therefore not stored yet.
+func (st *Partition) MayReuse(r *Repo, known *record.ID, raw []byte, justAccepted bool, now int64) (bool, error) {
+	c, err := st.LoadCancelRecord(r.ID, known.Seq)
+	if err != nil || c.ErasedAt != 0 { // a resend must not bring erased content back
+		return true, err
+	}
+	groups, reuse := st.groupsTaking(r, wire.KindOf(raw)), !c.Cancelled && !c.Dropped
+	if reuse && known.ResultUntilMs != 0 {
+		reuse, err = st.hasResult(groups, r, known, now)
+	}
+	for _, g := range groups {
+		if !reuse || err != nil {
+			break
+		}
+		if reuse, err = st.isLatestWithValue(g, r, known.Seq, raw, now); reuse && !justAccepted {
+			reuse, err = st.waitsOrIsDone(g, r, known.Seq, now)
+		}
+	}
+	return reuse, err
+}
+
+// hasResult is false if any of a packet's results has expired, or if all were deleted, for example together with their groups.
+func (st *Partition) hasResult(groups []*Group, r *Repo, known *record.ID, now int64) (bool, error) {
+	if known.ResultUntilMs <= now {
+		return false, nil
+	}
+	for _, g := range groups {
+		x, found, err := st.ReadOutcome(g.Cfg.ID, []byte(r.ID), known.Seq, now)
+		if found && x.Skipped == 0 || err != nil || g.Walk != nil && g.Walk.Sought { // after a seek, the group will produce the result again
+			return true, err
+		}
+	}
+	return false, nil
+}
+
+// waitsOrIsDone returns false if the packet is a dead letter or was removed from the group. A dead letter that
+// blocks its lane counts as waiting, because a new copy of the packet would be blocked too.
+func (st *Partition) waitsOrIsDone(g *Group, r *Repo, seq record.Seq, now int64) (bool, error) {
+	if g.Dead == 0 && g.Walk == nil {
+		return true, nil
+	}
+	l, err := st.LoadLane(g, r)
+	if err != nil {
+		return false, err
+	}
+	x := PacketStatus{State: StateDone, Seq: seq}
+	if err := st.WaitingStatus(g, r, l, &x); err != nil || x.State == StateWaiting || x.Skipped != 0 {
+		return x.State == StateWaiting, err
+	}
+	if outcome, found, err := st.ReadOutcome(g.Cfg.ID, []byte(r.ID), seq, now); found || err != nil {
+		return outcome.Skipped == 0, err
+	}
+	dead, err := st.SearchDead(st.Scan, g, r.ID, seq, MaxRedrivenSearched)
+	return dead.Seq == 0 || dead.Seq == l.BlockedSeq, err
+}
+
+// With NewestBy, if the contents A, B, A are published, A must be delivered last, even if the first two packets are settled. So
+// the latest packet with each value is recorded like a packet id. Recording starts at the first packet with an id by content.
+
+// LatestID returns the id under which a group records the latest packet with p's value. The id differs for each step in
+// a chain of next packets. It also differs for each version of the settings, because packets that arrive under another
+// NewestBy do not update this record. No sender can use such an id, because it is not UTF-8.
+func LatestID(g *Group, hash record.ValueHash, p *wire.Packet) []byte {
+	id := append(binary.BigEndian.AppendUint32([]byte{0xff}, uint32(g.Cfg.ID)), hash[:]...)
+	if id = binary.BigEndian.AppendUint32(id, uint32(g.Cfg.Version)); p.Depth > 0 {
+		id = append(append(id, byte(p.Depth)), p.Kind...)
+	}
+	return id
+}
+
+// isLatestWithValue is false if a later packet may have the same value as the given packet.
+func (st *Partition) isLatestWithValue(g *Group, r *Repo, seq record.Seq, raw []byte, now int64) (bool, error) {
+	if !st.Supersedes(g) || st.IsUnordered(r) {
+		return true, nil
+	}
+	var p wire.Packet
+	_ = p.Parse(raw) // the leader has validated the packet
+	hash, ok := g.Cfg.ValueOf(&p, true)
+	if !ok {
+		return true, nil
+	}
+	latest, _, err := st.FindID(r.ID, LatestID(g, hash, &p), now)
+	return cmp.Or(latest.Seq, r.LastSeq) == seq && err == nil, err
+}

@@ -1,0 +1,287 @@
+package state
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/invariant"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/storage"
+)
+
+// Skips reports whether a seek or purge removes a waiting packet from its group. For a packet that was redriven in
+// place, the time of the redrive counts as the arrival time.
+func (st *Partition) Skips(x *record.Mark, l *Lane, priority record.Priority, p *record.Packet) bool {
+	atMs, redriven := l.RedrivenInPlaceAt(priority, p.Info.Seq)
+	if !st.LevelInstantMarks() || !redriven {
+		return x.Passes(p)
+	}
+	return x.Passes(&record.Packet{RedriveOf: p.Info.Seq, AcceptedMs: atMs})
+}
+
+// AfterMarks reports whether a stored packet will wait in a lane after all pending walks. The argument waits says
+// whether the packet waits now. If a mark removes the packet from the group, the result skipped gives the cause.
+//
+// If in doubt, it reports that the packet waits: it assumes that a seek takes every kind, and that every packet is still stored.
+func (st *Partition) AfterMarks(g *Group, r *Repo, l *Lane, priority record.Priority, p *record.Packet, waits bool) (willWait bool, skipped SkipCause) {
+	marks := g.MarksFor(r.ID)
+	for i := range marks {
+		switch x := &marks[i]; {
+		case waits && st.Skips(x, l, priority, p):
+			waits, skipped = false, SkipCauseOf(x.Kind)
+		case x.Kind == record.MarkSeek && p.RedriveOf == 0 && p.AcceptedMs >= x.AtMs:
+			waits, skipped = true, 0
+		}
+	}
+	return waits, skipped
+}
+
+// PassesHead reports whether a mark's walk moves the cursor of a priority forward. If the head was redriven in
+// place after the mark's time, the cursor moves only if the mark skips the packets behind the head.
+func (st *Partition) PassesHead(x *record.Mark, g *Group, r *Repo, l *Lane, priority record.Priority) (bool, error) {
+	if !HasWaiting(r, l, priority) {
+		return false, nil
+	}
+	head, err := st.NextWaiting(g, r, l, priority, l.Cursors[priority])
+	if err == nil && head.Info.Seq != 0 && x.Passes(&head) && !st.Skips(x, l, priority, &head) {
+		head, err = st.NextWaiting(g, r, l, priority, head.Info.Seq)
+	}
+	return err == nil && head.Info.Seq != 0 && x.Passes(&head), err
+}
+
+// RestartedBy returns the kind of the first pending mark that restarts a priority of a lane, or 0. A seek
+// restarts every lane, because it either skips a packet or delivers it anew.
+func (st *Partition) RestartedBy(g *Group, r *Repo, l *Lane, priority record.Priority) (record.MarkKind, error) {
+	marks := g.MarksFor(r.ID)
+	for i := 0; i < len(marks) && st.LevelInstantMarks(); i++ {
+		if marks[i].Kind == record.MarkSeek {
+			return record.MarkSeek, nil
+		}
+		if moves, err := st.PassesHead(&marks[i], g, r, l, priority); moves || err != nil {
+			return record.MarkPurge, err
+		}
+	}
+	return 0, nil
+}
+
+func (st *Partition) SeekEndsParking(g *Group, r *Repo) bool {
+	return st.LevelInstantMarks() && g.HeldFromMs(r.ID) != notHeld
+}
+
+// waitsAfterMarks combines the results of AfterMarks for a published packet over all groups of its repository.
+// Both results are false if no mark is pending.
+func (st *Partition) waitsAfterMarks(r *Repo, priority record.Priority, p *record.Packet) (waits, skipped bool, err error) {
+	walking := st.NamespaceOf(r).Selection.Walking
+	if !st.LevelInstantMarks() || len(walking) == 0 {
+		return false, false, nil
+	}
+	for _, g := range slices.Concat(st.GroupsOf(r), walking) {
+		if !g.TakesRepo(r.ID) {
+			continue
+		}
+		l, waits, err := st.LoadLaneAndWaits(g, r, priority, p.Info.Seq)
+		if err != nil {
+			return false, false, err
+		}
+		waits, cause := st.AfterMarks(g, r, l, priority, p, waits)
+		if waits {
+			return true, false, nil
+		}
+		skipped = skipped || cause != 0
+	}
+	return false, skipped, nil
+}
+
+// SeekFloor returns a cursor above which are exactly the stored packets that a seek delivers.
+func (st *Partition) SeekFloor(r *Repo, priority record.Priority, x *record.Mark) (record.Seq, error) {
+	switch s := &r.Priorities[priority]; {
+	case s.Count == 0:
+		return math.MaxUint64, nil
+	case x.AtMs == 0:
+		return s.First - 1, nil
+	}
+	return st.CursorBeforeTime(r, priority, x.AtMs)
+}
+
+// ListNewest returns the last stored packets of a priority in (low, high], in order: at most limit,
+// and none only if there are none. Runs can be read only forwards, and sequences may have large gaps,
+// so it bisects until the range holds at most limit sequences.
+func (st *Partition) ListNewest(r *Repo, priority record.Priority, low, high record.Seq, limit int) ([]record.Packet, error) {
+	high = min(high, r.Priorities[priority].Last)
+	for at := high - min(high, record.Seq(limit)); low < high && high-low > record.Seq(limit); at = low + (high-low)/2 {
+		x, err := st.ProbeRun(r, priority, at+1)
+		switch {
+		case err != nil:
+			return nil, err
+		case x != nil && x.Packets[x.IndexAbove(at)].Seq <= high:
+			low = at
+		default:
+			high = at
+		}
+	}
+	return st.ListStored(r, priority, low, high, limit)
+}
+
+// ReposToWalk returns the next limit repositories that the group's walk has not finished, or fewer at
+// its end.
+func (st *Partition) ReposToWalk(g *Group, limit int) (names []string, err error) {
+	table := CloneKey(st.Keys.Table(record.TableRepo))
+	next := table
+	if w := g.Walk; w.At != "" {
+		if next = CloneKey(st.Keys.Repo(w.At)); w.Priority == record.Priorities {
+			next = append(next, 0)
+		}
+	}
+	for _, lower := range g.repoPrefixes(table) {
+		upper := storage.PrefixEnd(lower)
+		if len(lower) == len(table) {
+			upper = append(CloneKey(table), 0xff) // the other namespaces follow
+		}
+		if bytes.Compare(lower, next) > 0 {
+			next = lower
+		}
+		if bytes.Compare(next, upper) >= 0 {
+			continue
+		}
+		err = ScanChecked(st.Scan, next, upper, func(k, _ []byte) (bool, error) {
+			name, rest, ok := record.SplitRepo(k[len(table):])
+			if !ok || len(rest) > 0 {
+				return false, Corrupt(k, "repository key")
+			}
+			names = append(names, string(name))
+			return len(names) < limit, nil
+		})
+		if next = upper; err != nil || len(names) == limit {
+			break
+		}
+	}
+	return names, err
+}
+
+// repoPrefixes returns sorted prefixes of keys that cover all repositories that the group takes.
+func (g *Group) repoPrefixes(table []byte) (list [][]byte) {
+	id := namespace.Of(g.Cfg.Name)
+	add := func(p record.Pattern) {
+		key := record.AppendRepo(CloneKey(table), id.Qualify(p.Name))
+		if p.Prefix {
+			key = key[:len(key)-2] // the terminator
+		}
+		list = append(list, key)
+	}
+	for _, text := range g.Cfg.Filter.Repos {
+		if p, _ := record.ParsePattern(text); !p.Excludes {
+			if add(p); !p.Prefix {
+				add(record.Pattern{Name: p.Name + wire.UnorderedMarker, Prefix: true})
+			}
+		}
+	}
+	if len(list) == 0 {
+		add(record.Pattern{Prefix: true})
+	}
+	slices.SortFunc(list, bytes.Compare)
+	return list
+}
+
+func SkipCauseOf(k record.MarkKind) SkipCause {
+	if k == record.MarkPurge {
+		return SkippedByPurge
+	}
+	return SkippedBySeek
+}
+
+// IsWalking reports whether the group has a mark that has not reached all repositories.
+func (g *Group) IsWalking() bool { return g.Walk != nil && len(g.Walk.Pending) > 0 }
+
+// MarksFor returns the marks that have still to move the group's lane of a repository. Such a lane
+// is not granted.
+func (g *Group) MarksFor(repo string) []record.Mark {
+	if !g.IsWalking() {
+		return nil
+	}
+	if w := g.Walk; repo < w.At || repo == w.At && w.Priority == record.Priorities {
+		return w.Pending[1:]
+	}
+	return g.Walk.Pending
+}
+
+// WillMove reports whether a pending seek or purge has not yet reached the group's lane of a repository.
+func (g *Group) WillMove(repo string) bool { return CountMoves(g.MarksFor(repo)) > 0 }
+
+// CountMoves counts the seeks and purges.
+func CountMoves(marks []record.Mark) (n int) {
+	for i := range marks {
+		if marks[i].Kind != record.MarkCompare {
+			n++
+		}
+	}
+	return n
+}
+
+// WillPass reports whether a pending seek or purge will remove a waiting packet from its lane. From
+// LevelInstantMarks on, AfterMarks is used instead.
+func (g *Group) WillPass(repo string, p *record.Packet) bool {
+	return slices.ContainsFunc(g.MarksFor(repo), func(x record.Mark) bool { return x.Passes(p) })
+}
+
+// notHeld is the time from which packets are held if none are.
+const notHeld = math.MaxInt64
+
+// HeldFromMs returns the earliest time to which a pending seek will move the group's lane.
+func (g *Group) HeldFromMs(repo string) int64 {
+	at := int64(notHeld)
+	for _, x := range g.MarksFor(repo) {
+		if x.Kind == record.MarkSeek && g.TakesRepo(repo) {
+			at = min(at, x.AtMs)
+		}
+	}
+	return at
+}
+
+// HeldFromMs returns the time from which a repository's packets must stay stored, because a seek may
+// make them wait again. A group's later marks do not hold the packets that its own walk passes:
+// otherwise a seek would undo the purge before it.
+func (ns *Namespace) HeldFromMs(r *Repo) int64 {
+	at := int64(notHeld)
+	for _, g := range ns.Selection.Walking {
+		if !g.Walk.Moving && !invariant.Broken(invariant.SeekNotHeld) {
+			at = min(at, g.HeldFromMs(r.ID))
+		}
+	}
+	return at
+}
+
+// NextWalking returns the group with a pending mark whose id follows after. After the last such group
+// comes the first.
+func (st *Partition) NextWalking(after record.GroupID) (next *Group) {
+	for g := range st.BusyGroups() {
+		if g.IsWalking() && (next == nil || g.Cfg.ID-after-1 < next.Cfg.ID-after-1) {
+			next = g
+		}
+	}
+	return next
+}
+
+// UnreadThrough returns the highest sequence that a seek must still read in a lane that filters by kind. The result can
+// be above the cursor, because such a lane keeps no record of packets that were superseded or cancelled in this group.
+func (st *Partition) UnreadThrough(g *Group, r *Repo, l *Lane, priority record.Priority) record.Seq {
+	switch w := g.Walk; {
+	case !st.LevelCombined():
+		return l.Cursors[priority]
+	case w.At == r.ID && w.Priority == priority && w.Compared != 0:
+		return max(l.Cursors[priority], w.Compared)
+	}
+	return max(l.Cursors[priority], r.Priorities[priority].Last)
+}
+
+// ListUncompared returns the packets of a priority that the current comparison has not visited yet, up to the given limit.
+func (st *Partition) ListUncompared(g *Group, r *Repo, l *Lane, priority record.Priority, limit int) ([]record.Packet, error) {
+	w, after := g.Walk, l.Cursors[priority]
+	if w.At == r.ID && w.Priority == priority {
+		after = max(after, w.Compared)
+	}
+	list, err := st.ListPublished(g, r, l, priority, after, math.MaxUint64, limit)
+	return slices.DeleteFunc(list, func(p record.Packet) bool { return p.Ref.Index > w.Pending[0].Index }), err
+}

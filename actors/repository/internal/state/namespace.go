@@ -1,0 +1,42 @@
+package state
+
+import "github.com/waystation/waystation/actors/repository/internal/record"
+
+// Namespace is a namespace's state in one partition. Its repositories, groups and producers are
+// in the same tables as those of all others, under stored names (see package namespace).
+//
+// Between entries an idle namespace may be packed and later expanded as new objects: see
+// namespace_cache.go. So nothing may keep a pointer to it, or to its groups, from one entry to the next.
+type Namespace struct {
+	record.Namespace
+	Limits record.Limits // cfg.Limits, completed with the cluster's values
+	Groups []*Group      // sorted by id
+	groupSummary
+	Selection     selection
+	Indexed       indexedNamespace
+	DeletedGroups int // how many of st.DeletedGroups belong to it
+	Dirty         bool
+	queued        bool // it is in NamespaceCache.queue
+	referenced    bool // it was used since it entered the queue
+}
+
+// StoredBytes returns how many bytes of this partition count towards Limits.DiskBytes.
+func (ns *Namespace) StoredBytes() uint64 { return ns.Counts.Bytes + ns.Usage.Dead }
+
+func (ns *Namespace) hasDiskLimit() bool { return ns.Limits.DiskBytes != 0 && !ns.IsDropped() }
+
+// HasRoomFor reports whether a packet fits into Limits.DiskBytes once the spare bytes are evicted. The argument freed
+// is the number of bytes that a full backlog is about to evict; the spare bytes, if counted, already include them. An
+// empty namespace accepts any packet, because otherwise a packet larger than the limit would be refused on every retry.
+func (ns *Namespace) HasRoomFor(bytes int, freed uint64) bool {
+	if ns.Limits.DiskBytes == 0 {
+		return true
+	}
+	used := ns.StoredBytes() - ns.Spare() + ns.Usage.Elsewhere
+	return used == 0 || used+uint64(bytes) <= ns.Limits.DiskBytes+freed-min(freed, ns.Spare())
+}
+
+// Spare returns the number of evictable bytes, which do not count against the disk limit when a packet arrives.
+func (ns *Namespace) Spare() uint64 { return min(ns.Usage.Spare.Count, ns.Counts.Bytes) }
+
+func (ns *Namespace) IsDropped() bool { return ns.Removal.Since != 0 }

@@ -1,0 +1,72 @@
+// Package state has a partition's cached repositories, lanes, groups and namespaces, and the reads that Apply
+// and the queries share. Start with partition.go and reads.go.
+//
+// It cannot write to the store. Package repository changes the cached objects in place, and writes each change as
+// an effect. Apply depends on these reads, so a change to their results needs a new feature level.
+package state
+
+import (
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+)
+
+// Partition is one partition's state with its caches. Everything that it caches can be read again from the
+// Reader. It is not safe for concurrent use, because reads fill the caches.
+type Partition struct {
+	Keys   record.Keys
+	Reader Reader
+
+	// The Machine also reads through the Partition while it writes. These fields support such reads.
+	Pending    *Overlay                   // the writes so far; nil in a query
+	Applying   bool                       // true if the pending writes belong to an entry, false for a spill
+	FoundStart func(*Group, *Repo, *Lane) // called when initCursorsAtTime has found a lane's start, except in a query
+
+	Cfg               record.Config
+	GroupSlots        []GroupSlot // the groups of all namespaces, sorted by id
+	DeletedGroups     []*Group    // their records are still being removed; oldest first
+	DefaultNamespace  Namespace
+	Namespaces        NamespaceCache // all others
+	DroppedNamespaces []*Namespace   // their records are still being removed; oldest first
+	Overview          namespaceIndex
+	DeadLetters       uint64                             // of all groups, at the end of the last entry
+	DeadByGroup       map[record.GroupID]HeldDeadLetters // the parts of DeadLetters that are not 0
+	FilteredArrivals  map[record.GroupID]uint64          // the counts for GroupFlow.Arrived; they are not stored, so Apply must not depend on them
+	SettingsIndex     uint64
+	TakersBound       TakersBound
+	Fences            map[string]record.Fence
+	FencesByAge       []FenceByAge  // oldest first
+	Buckets           []DedupBucket // of the default namespace; oldest first
+	SharedBuckets     []DedupBucket // of all other namespaces; sorted by id
+	Stats             record.Stats
+	LogTimeMs         int64
+	Applied           uint64
+	Spilled           uint64
+	Carry             record.IDCarry
+	LastErase         uint64
+	ErasedIDs         record.ErasedIDs
+	Forgotten         uint64 // the number of unordered repositories deleted since the Machine was loaded
+	ForgottenSeq      uint64 // an upper bound on the sequences of deleted unordered repositories
+	SpillSurvey       SpillSurvey
+	laggards          laggardHints
+	Suspects          map[record.GroupID][]Suspect
+	Repos             *repoCache
+	RepoFilter        KeyFilter // of the repositories that have a record
+	lastProducer      string    // the last producer name, reused to avoid allocations
+
+	MaxFilterBytes int // see repository.Options
+
+	// OldestKeptMs holds the first time in each namespace's index of kept packets, if that is not empty.
+	OldestKeptMs map[namespace.ID]int64
+	// KeptQueue holds the same namespaces by the time at which that packet is due, the first one first.
+	KeptQueue []RetentionDue
+
+	// Reused buffers:
+	ScratchRuns    RunCache // for an iteration that cannot use a lane's run cache
+	ScratchOwner   RunOwner
+	ListsLane      bool // true during LanePackets, which may reuse ScratchRuns
+	ReadAheadNames []string
+	probedRun      record.Run // for ProbeRun
+	peekedRepo     Repo
+	LastSpilledRun SpilledRun
+	Lower, Upper   []byte
+}

@@ -1,0 +1,74 @@
+package view
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
+
+// maxNumericIDs limits how many ids NumericID examines.
+const maxNumericIDs = 1024
+
+// NumericID returns a packet's id if the id is known and consists of digits only. If the repository
+// has more than maxNumericIDs such ids, it may return another packet's: a sender that uses numeric
+// ids uses them for all packets.
+func (m *View) NumericID(repo []byte, seq record.Seq) (id string, err error) {
+	examined := 0
+	for b := range m.state.BucketsOf(m.state.Namespace(namespace.Of(repo))) {
+		prefix := state.CloneKey(m.state.Keys.ID(b.ID, string(repo), nil))
+		scanErr := m.state.Reader.Scan(append(state.CloneKey(prefix), '0'), append(state.CloneKey(prefix), '9'+1), func(k, v []byte) bool {
+			name := k[len(prefix):]
+			if len(bytes.Trim(name, "0123456789")) > 0 {
+				return true
+			}
+			examined++
+			var x record.ID
+			if x.Decode(v) == nil && x.Seq == seq || examined >= maxNumericIDs {
+				id = string(name)
+			}
+			return id == ""
+		})
+		if scanErr != nil {
+			return "", scanErr
+		}
+		if id != "" {
+			break
+		}
+	}
+	return id, nil
+}
+
+// anyBucketExpired reports whether housekeeping can drop a bucket at now.
+func (m *View) anyBucketExpired(now int64) bool {
+	return len(m.state.Buckets) > 0 && m.state.BucketExpired(&m.state.Buckets[0], now) ||
+		slices.ContainsFunc(m.state.SharedBuckets, func(b state.DedupBucket) bool { return m.state.BucketExpired(&b, now) })
+}
+
+// originOf returns the origin of a payload, which may be packed.
+func originOf(payload []byte) wire.Place {
+	if v, err := wire.ParsePacked(payload); wire.IsPacked(payload) && err == nil {
+		payload = v.Fields
+	}
+	return wire.ParsePlace(string(wire.ProvenanceOf(payload).Origin))
+}
+
+// IsRenewed reports whether p would be accepted as a new packet although its content-derived id is known. The last
+// argument is the caller's current time: see [View.ResultOf].
+func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
+	defer m.state.Repos.Trim()
+	now = max(now, m.state.LogTimeMs)
+	known, found, err := m.state.FindID(string(repo), p.ID, now)
+	if !found || !m.state.LevelCombined() {
+		return false, err
+	}
+	r, err := m.state.LoadRepo(repo)
+	if err != nil {
+		return false, err
+	}
+	reuse, err := m.state.MayReuse(r, &known, p.Raw, false, now)
+	return !reuse, err
+}

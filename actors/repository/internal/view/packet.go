@@ -1,0 +1,85 @@
+package view
+
+import (
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+)
+
+// PacketStatus returns a packet's state in a group, as if all pending seeks and purges were complete. It returns
+// StateUnknown for an unknown group. The last argument is the caller's current time: see [View.ResultOf].
+func (m *View) PacketStatus(id record.GroupID, repo []byte, seq record.Seq, now int64) (x state.PacketStatus, err error) {
+	g := m.state.Group(id)
+	if g == nil || seq == 0 {
+		return x, nil
+	}
+	defer m.state.Repos.Trim()
+	r, err := m.state.LoadRepo(repo)
+	if err != nil || seq > r.LastSeq {
+		return x, err
+	}
+	if g.IsFiltered() && !g.TakesRepo(r.ID) {
+		return state.PacketStatus{State: state.StateNotTaken, Seq: seq}, nil
+	}
+	l, err := m.state.LoadLane(g, r)
+	if err != nil {
+		return x, err
+	}
+	x = state.PacketStatus{State: state.StateDone, Seq: seq}
+	if err := m.state.WaitingStatus(g, r, l, &x); err != nil || x.State == state.StateWaiting {
+		return x, err
+	}
+	err = m.finalStatus(g, repo, now, &x)
+	return x, err
+}
+
+// WasLeased reports whether a worker of the group has ever held the repository.
+func (m *View) WasLeased(id record.GroupID, repo []byte) (bool, error) {
+	g := m.state.Group(id)
+	if g == nil {
+		return false, nil
+	}
+	defer m.state.Repos.Trim()
+	_, l, err := m.state.LoadRepoLane(g, repo)
+	return err == nil && (l.Token != 0 || l.Ended[0].Token != 0), err
+}
+
+// finalStatus completes x for a packet that does not wait. A result takes precedence over a dead letter,
+// because the old dead letter remains when a seek delivers the packet again.
+func (m *View) finalStatus(g *state.Group, repo []byte, now int64, x *state.PacketStatus) error {
+	if g.Walk != nil && x.Skipped == 0 {
+		outcome, found, err := m.state.ReadOutcome(g.Cfg.ID, repo, x.Seq, now)
+		if found && outcome.Skipped == state.SkippedBySuccessor {
+			*x = state.PacketStatus{State: state.StateSuperseded, Seq: x.Seq, Successor: outcome.Successor}
+			return err
+		}
+		if found {
+			x.Skipped = outcome.Skipped
+		}
+		if err != nil || found && x.Skipped == 0 {
+			x.State = state.StateDone
+			return err
+		}
+	}
+	dead, ok, err := m.findDeadByAnySeq(g, repo, x.Seq)
+	if err != nil || ok {
+		*x = state.PacketStatus{State: state.StateDead, Seq: dead.Seq, Dead: dead}
+		return err
+	}
+	cancelled, err := m.state.LoadCancelRecord(string(repo), x.Seq)
+	if cancelled.Covers(g.Cfg.ID) && x.State != state.StateNotTaken {
+		x.State, x.Skipped = state.StateCancelled, 0
+	} else if x.Skipped != 0 {
+		x.State = state.StateCancelled
+	}
+	return err
+}
+
+// findDeadByAnySeq finds a packet's dead letter under seq, or under a higher sequence if the packet
+// was redriven and failed again.
+func (m *View) findDeadByAnySeq(g *state.Group, repo []byte, seq record.Seq) (x state.DeadLetter, ok bool, err error) {
+	if x, ok, err = m.DeadLetter(g.Cfg.ID, repo, seq); err != nil || ok { // try a direct lookup first, because it is cheaper than a search
+		return x, ok, err
+	}
+	x, err = m.state.SearchDead(m.state.Reader.Scan, g, string(repo), seq, state.MaxRedrivenSearched)
+	return x, x.Seq != 0, err
+}

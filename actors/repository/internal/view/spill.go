@@ -1,0 +1,165 @@
+package view
+
+import (
+	"bytes"
+	"math"
+	"slices"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+)
+
+// Spilled returns the index of the last spilled entry. The log may be truncated through it once the
+// spill's writes are durable.
+func (m *View) Spilled() uint64 { return m.state.Spilled }
+
+// ReadSpill returns a copy of the payload that ref refers to, if this replica has spilled it.
+func (m *View) ReadSpill(ref record.Ref) ([]byte, bool, error) {
+	spilled, err := m.state.SpilledRecord(ref)
+	if err != nil {
+		return nil, false, err
+	}
+	if spilled == nil { // the payload outlived its run
+		return m.spilledBytes(ref, record.SpillSingle, ref.Offset)
+	}
+	if data, ok := record.PayloadIn(spilled, ref); ok {
+		return bytes.Clone(data), true, nil
+	}
+	// The packet left the run before the run was spilled, so it has its own record.
+	data, ok, err := m.spilledBytes(ref, record.SpillSingle, ref.Offset)
+	if _, blanked := record.BytesIn(spilled, ref); err == nil && !ok && !blanked {
+		err = refOutsideError(m.state.Keys.Spill(ref.Index, ref.Base, record.SpillRun))
+	}
+	return data, ok, err
+}
+
+// spilledBytes returns a copy of one payload from a spill record.
+func (m *View) spilledBytes(ref record.Ref, kind byte, base uint32) ([]byte, bool, error) {
+	key := m.state.Keys.Spill(ref.Index, base, kind)
+	v, ok, err := m.state.Get(key)
+	if err != nil || !ok {
+		return nil, false, err
+	}
+	data, ok := record.PayloadIn(v, ref)
+	if !ok {
+		return nil, false, refOutsideError(key)
+	}
+	return bytes.Clone(data), true, nil
+}
+
+func refOutsideError(key []byte) error {
+	return state.Corrupt(key, "reference outside of the record")
+}
+
+// Limits of one call of PlanSpill, besides SurveyMaxRuns. Entries and packets may be very small, and
+// each range costs a read of the state.
+const (
+	planMaxEntries = 128
+	planMaxRanges  = 256
+)
+
+// PlanSpill calls need for each byte range that Spill would copy from the entries after Spilled(),
+// in the order of the entries. It changes nothing. It stops at UpTo, or earlier after about budget
+// bytes or a limited number of entries, and returns the last entry that it has examined.
+//
+// A later Spill of these entries uses no byte outside the ranges.
+func (m *View) PlanSpill(upTo uint64, budget int, need func(index uint64, from, to int)) (reached uint64, err error) {
+	ranges := 0
+	search := state.SpillSearch{State: m.state, Found: func(x state.SpillRange) error {
+		to := max(x.From, x.To)
+		budget, ranges = budget-int(to-x.From), ranges+1
+		need(x.Index, int(x.From), int(to))
+		return nil
+	}}
+	end := min(upTo, m.state.Spilled+planMaxEntries)
+	for reached = m.state.Spilled; reached < end && budget > 0 && ranges < planMaxRanges && search.Runs < state.SurveyMaxRuns; reached++ {
+		search.Index = reached + 1
+		_, settled := slices.BinarySearch(m.state.SpillSurvey.Settled, search.Index)
+		if err := search.FindAll(settled); err != nil {
+			return 0, err
+		}
+	}
+	return reached, nil
+}
+
+// If most of the log is settled, a survey tolerates surveySlack additional live runs, so that a few
+// old packets do not keep all later entries in the log. That share is estimated from sampledRuns
+// runs in each of surveySamples entries.
+const (
+	surveySlack   = 8
+	surveySamples = 8
+	sampledRuns   = 16
+)
+
+// SpillableIndex returns the highest index, at most UpTo, through which the log is cheap to spill:
+// at most about an eighth of its unspilled runs are still referenced. It examines a limited number
+// of entries per call. Spill those, then call it again with the same UpTo. Call it from the apply
+// loop, between entries.
+//
+// If ByPackets is set, it counts packets instead of runs. That leaves a busy repository's backlog
+// in the log: it is only one run per entry, but has many packets, which its workers will soon
+// settle.
+func (m *View) SpillableIndex(upTo uint64, byPackets bool) (uint64, error) {
+	defer m.state.UseNearReader()()
+	s := &m.state.SpillSurvey
+	if s.UpTo != upTo || s.ByPackets != byPackets {
+		slack, err := m.allowedSlack(upTo, byPackets)
+		if err != nil {
+			return 0, err
+		}
+		*s = state.SpillSurvey{UpTo: upTo, ByPackets: byPackets, Slack: slack}
+	}
+	s.Reached = max(s.Reached, m.state.Spilled)
+	runs, end := 0, min(upTo, s.Reached+state.SurveyMaxEntries)
+	for ; s.Reached < end && runs < state.SurveyMaxRuns; s.Reached++ {
+		x, err := m.measureEntry(s.Reached+1, byPackets, math.MaxInt)
+		if err != nil {
+			return 0, err
+		}
+		if s.Live+x.live > (s.All+x.all)/8+s.Slack {
+			break
+		}
+		if s.All, s.Live = s.All+x.all, s.Live+x.live; x.live == 0 {
+			s.Settled = append(s.Settled, s.Reached+1)
+		}
+		runs += x.runs
+	}
+	return s.Reached, nil
+}
+
+// allowedSlack samples the unspilled entries up to UpTo. It returns surveySlack if at most half is
+// live, and 0 otherwise.
+func (m *View) allowedSlack(upTo uint64, packets bool) (int, error) {
+	all, live := 0, 0
+	for i := uint64(0); i < surveySamples && m.state.Spilled < upTo; i++ {
+		x, err := m.measureEntry(m.state.Spilled+1+(upTo-m.state.Spilled)*i/surveySamples, packets, sampledRuns)
+		if err != nil {
+			return 0, err
+		}
+		all, live = all+x.all, live+x.live
+	}
+	if live > all/2 {
+		return 0, nil
+	}
+	return surveySlack, nil
+}
+
+// entryUsage describes an entry: its number of runs, and its total and live counts, in runs or in
+// packets.
+type entryUsage struct{ runs, all, live int }
+
+// measureEntry returns the usage of an entry's first maxRuns runs.
+func (m *View) measureEntry(index uint64, packets bool, maxRuns int) (x entryUsage, err error) {
+	err = m.state.EachManifestRun(index, func(r *state.Repo, run record.ManifestRun) (bool, error) {
+		all, live := int(run.Last-run.First)+1, 0 // an upper bound: it includes interleaved packets of other priorities
+		if left := &r.Priorities[run.Priority]; left.Count > 0 && run.Last >= left.First {
+			live = int(min(uint64(run.Last-max(run.First, left.First))+1, left.Count))
+		}
+		if !packets {
+			all, live = 1, min(live, 1)
+		}
+		x.runs, x.all, x.live = x.runs+1, x.all+all, x.live+live
+		return x.runs < maxRuns, nil
+	})
+	return x, err
+}
