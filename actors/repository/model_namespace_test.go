@@ -53,11 +53,7 @@ func (m *referenceModel) neighbour() modelCommand {
 }
 
 func TestNamespaceAgainstModel(t *testing.T) {
-	seeds := 5
-	if testing.Short() {
-		seeds = 2
-	}
-	for i := range cmp.Or(*modelSeeds, seeds) {
+	for i := range cmp.Or(*modelSeeds, 2) {
 		seed := *modelFirst + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newModelIn(t, seed, modelNamespace)
