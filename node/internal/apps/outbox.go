@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"time"
 
@@ -40,7 +39,7 @@ func eachOutbox(cmd *command.Invocation, do func(o *outbox.Outbox) error) error 
 		}
 		return do(o)
 	})
-	return command.ErrorList(slices.DeleteFunc(results, func(err error) bool { return err == nil })).Err()
+	return command.ErrorList(results).Err()
 }
 
 func outboxDirs(cmd *command.Invocation) []string {

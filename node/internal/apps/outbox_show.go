@@ -24,17 +24,12 @@ func runOutboxShow(ctx context.Context, cmd *command.Invocation) error {
 	if len(dirs) == 0 && !cmd.JSON() {
 		fmt.Fprintln(cmd.Err, "waystation: found no outbox of this user: name its folder, or create one with `send --outbox DIR`")
 	}
-	var failed command.ErrorList
-	if err := homelessFailure(cmd); err != nil {
-		failed = append(failed, err)
-	}
+	failed := command.ErrorList{homelessFailure(cmd)}
 	for i, dir := range dirs {
 		if i > 0 && !cmd.JSON() {
 			fmt.Fprintln(cmd.Out)
 		}
-		if err := showOutbox(ctx, cmd, dir); err != nil {
-			failed = append(failed, err)
-		}
+		failed = append(failed, showOutbox(ctx, cmd, dir))
 	}
 	return failed.Err()
 }

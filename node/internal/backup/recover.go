@@ -16,7 +16,6 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -161,12 +160,12 @@ func (r *recovery) reposition(g storage.RaftGroupID, id storage.ReplicaID) error
 		}
 		return repository.RebaseRecord(k, v, at.Index)
 	}
-	return r.stageRecords(g, r.state, change, func(stage *storage.Stage, lower, upper []byte) error {
+	return r.stageRecords(g, r.state, change, func(stage *storage.Stage, _, _ []byte) error {
 		if failed != nil {
 			return errors.Join(failed, stage.Discard())
 		}
 		r.overdue.add(old)
-		return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at}, lower, upper)
+		return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at})
 	})
 }
 
@@ -180,8 +179,7 @@ func (r *recovery) createEmpty(g storage.RaftGroupID, id storage.ReplicaID, at s
 	if err := errors.Join(stage.Add(repository.EmptyPartitionRecord(p, at.Index)), stage.Add(repository.EmptySpillRecord(p, at.Index))); err != nil {
 		return errors.Join(err, stage.Discard())
 	}
-	lower, upper := keyRange(g)
-	return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at}, lower, upper)
+	return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at})
 }
 
 // stageRecords passes each record of a group through change, stages the records that change keeps,
@@ -333,8 +331,3 @@ func (offlineProposer) ReadIndex(_ storage.RaftGroupID, done func(uint64, error)
 func (offlineProposer) ReadAt(_ storage.RaftGroupID, _ uint64, _, _ int, dst []byte) ([]byte, error) {
 	return dst, storage.ErrCompacted
 }
-
-var (
-	_ actors.Proposer      = offlineProposer{}
-	_ cluster.StateMachine = (*actors.Partition)(nil)
-)

@@ -205,7 +205,6 @@ func restoredPosition(head *waystationv1.GroupHead) storage.LogPosition {
 
 func (t *restoreTarget) restorePartition(ctx context.Context, f File, replica storage.ReplicaID, old *repository.RetentionPreview) error {
 	g := storage.RaftGroupID(f.Group)
-	lower, upper := repository.KeyRange(repository.PartitionID(g - 1))
 	stage, err := t.state.NewStage(g)
 	if err != nil {
 		return err
@@ -223,5 +222,5 @@ func (t *restoreTarget) restorePartition(ctx context.Context, f File, replica st
 	if err != nil {
 		return errors.Join(err, stage.Discard())
 	}
-	return t.install(stage, storage.ReplicaRecord{Group: g, Replica: replica, Truncated: restoredPosition(head)}, lower, upper)
+	return t.install(stage, storage.ReplicaRecord{Group: g, Replica: replica, Truncated: restoredPosition(head)})
 }

@@ -44,15 +44,15 @@ func (s *dataStores) putMeta(made meta.RebootstrapResult, at storage.LogPosition
 			return errors.Join(err, stage.Discard())
 		}
 	}
-	lower, upper := (*meta.Store)(nil).KeyRange()
-	return s.install(stage, storage.ReplicaRecord{Group: meta.MetaGroup, Replica: made.Replicas[0], Truncated: at}, lower, upper)
+	return s.install(stage, storage.ReplicaRecord{Group: meta.MetaGroup, Replica: made.Replicas[0], Truncated: at})
 }
 
 // install turns the staged records into a live replica with an empty log.
-func (s *dataStores) install(stage *storage.Stage, r storage.ReplicaRecord, lower, upper []byte) error {
+func (s *dataStores) install(stage *storage.Stage, r storage.ReplicaRecord) error {
 	if err := stage.Seal(); err != nil {
 		return err
 	}
+	lower, upper := keyRange(r.Group)
 	if err := s.state.Install(r.Group, lower, upper); err != nil {
 		return err
 	}

@@ -60,9 +60,7 @@ func runDeadList(ctx context.Context, cmd *command.Invocation) error {
 			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", command.Printable(d.GetRepoId()), d.GetSequence(), d.GetReason(), d.GetAttempts(),
 				d.GetAt().AsTime().Local().Format(time.DateTime), command.OrDash(d.GetWorker()), command.OrDash(d.GetWorkerVersion()), command.ErrorLine(d.GetLastError(), 120))
 		}
-		if resp.GetCursor() != "" {
-			fmt.Fprintf(w, "\nmore with --cursor %s\n", resp.GetCursor())
-		}
+		printCursor(w, resp.GetCursor())
 	})
 }
 

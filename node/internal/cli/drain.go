@@ -220,12 +220,9 @@ func voterLossWarning(r *waystationv1.DescribeClusterResponse, x *waystationv1.N
 	if left < 1 || left >= voters {
 		return ""
 	}
-	nodes, copies := fmt.Sprintf("%d nodes stay", stay), fmt.Sprintf("%d voters", left)
+	nodes, copies := fmt.Sprintf("%d nodes stay", stay), command.CountOf(uint64(left), "voter")
 	if stay == 1 {
 		nodes = "1 node stays"
-	}
-	if left == 1 {
-		copies = "1 voter"
 	}
 	return fmt.Sprintf("%s, and voters are 1, 3 or 5: each partition goes from %d to %s, so that packets are durable on %d of them. "+
 		"Another node that joins, or `drain %s --undo`, brings the others back.", nodes, voters, copies, left, x.GetName())

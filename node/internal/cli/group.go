@@ -12,13 +12,17 @@ import (
 )
 
 func groupCommands() []command.Command {
-	return append([]command.Command{
+	return []command.Command{
 		{Name: "create", Args: "GROUP", Summary: "create a group with the given settings", Run: runGroupPut},
 		{Name: "set", Args: "GROUP", Summary: "change the given settings of a group", Run: runGroupPut},
 		{Name: "delete", Args: "GROUP --yes", Summary: "delete a group, its dead letters and results, and the packets that only it still needs", Run: runGroupDelete},
 		{Name: "list", Summary: "list the groups, with their waiting packets, dead letters and workers", Run: runGroupList},
 		{Name: "show", Args: "GROUP", Summary: "show a group's settings", Run: runGroupShow},
-	}, groupControlCommands()...)
+		{Name: "pause", Args: "GROUP", Summary: "stop delivering a group's packets; new packets are still accepted", Run: runGroupPause},
+		{Name: "resume", Args: "GROUP", Summary: "end a group's pause or hold", Run: runGroupPause},
+		{Name: "purge", Args: "GROUP [--yes]", Summary: "count the packets that wait for a group, and with --yes remove them", Run: runGroupPurge},
+		{Name: "seek", Args: "GROUP --to TIME", Summary: "continue a group at a time: skip packets, or deliver them again", Run: runGroupSeek},
+	}
 }
 
 func runGroupPut(ctx context.Context, cmd *command.Invocation) error {

@@ -11,15 +11,6 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-func groupControlCommands() []command.Command {
-	return []command.Command{
-		{Name: "pause", Args: "GROUP", Summary: "stop delivering a group's packets; new packets are still accepted", Run: runGroupPause},
-		{Name: "resume", Args: "GROUP", Summary: "end a group's pause or hold", Run: runGroupPause},
-		{Name: "purge", Args: "GROUP [--yes]", Summary: "count the packets that wait for a group, and with --yes remove them", Run: runGroupPurge},
-		{Name: "seek", Args: "GROUP --to TIME", Summary: "continue a group at a time: skip packets, or deliver them again", Run: runGroupSeek},
-	}
-}
-
 // parseGroupArgs parses the arguments of a command that names one group.
 func parseGroupArgs(cmd *command.Invocation, usage string) error {
 	return cmd.ParseOperands("GROUP "+usage, 1, fmt.Sprintf("want one group, as in: %s GROUP %s", cmd.Name(), usage))

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/waystation/waystation/internal/days"
+	"github.com/waystation/waystation/internal/lazy"
 	"github.com/waystation/waystation/internal/protocol/apijson"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -53,6 +54,15 @@ func checkSettingsKnown(given *waystationv1.GroupSettings, g *waystationv1.Group
 	}
 	return fmt.Errorf("the node runs a version without %s, so group %s lacks that setting, and a rate limit counts per second: "+
 		"update all nodes, and repeat the flags with `group set`", s.Name(), command.Printable(g.GetName()))
+}
+
+// checkFilterKnown returns an error if an older node has ignored the filter that was given. Nodes that
+// know filters always report whether a group is paused.
+func checkFilterKnown(given *waystationv1.GroupSettings, g *waystationv1.Group) error {
+	if len(given.GetRepos())+len(given.GetKinds()) == 0 || g.GetSettings() == nil || g.GetSettings().Paused != nil {
+		return nil
+	}
+	return fmt.Errorf("the node runs a version without filters, so group %s takes all packets: update all nodes, delete the group, and create it again", command.Printable(g.GetName()))
 }
 
 // splitVariant turns the value of --variant into the variant's name and its share.
@@ -136,5 +146,17 @@ func groupValue(s setting.Setting, x *waystationv1.GroupSettings) string {
 		return setting.AsDuration(v).AsDuration().String()
 	default:
 		return cmp.Or(s.Format(v), v.String())
+	}
+}
+
+// foreignSyntax matches characters that are special in globs, regular expressions or lists. They are also valid in names.
+var foreignSyntax = lazy.Regexp(`[?\[|^;\s]|\.\*$|[/$]$`)
+
+// noteLiteralPatterns warns about patterns with characters that look special but are matched literally.
+func noteLiteralPatterns(stderr io.Writer, lists ...[]string) {
+	for _, pattern := range slices.Concat(lists...) {
+		if found := foreignSyntax().FindString(pattern); found != "" {
+			fmt.Fprintf(stderr, "waystation: in the pattern %q, %q is part of the name: only a leading ! and a final * are special, and commas separate patterns\n", pattern, found[:1])
+		}
 	}
 }

@@ -47,7 +47,11 @@ func runHealth(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		report = healthReport{Status: "unreachable", Reason: fmt.Sprintf("%v: is a node running, with its HTTP port at %s?", err, at)}
 	}
-	return report.print(cmd.Out, cmd.Format)
+	err = cmd.Printf(report, "%s\n", command.Printable(strings.TrimSuffix(report.Status+": "+report.Reason, ": ")))
+	if err == nil && !report.ok() {
+		return errReported
+	}
+	return err
 }
 
 // healthAddress returns the HTTP address to check. It ignores WAYSTATION_ADDR, which may name other
@@ -92,16 +96,3 @@ func fetchHealth(ctx context.Context, check string) (report healthReport, err er
 }
 
 func (r healthReport) ok() bool { return r.Status == "ok" }
-
-// print writes the report, and returns errReported unless the node is healthy.
-func (r healthReport) print(w io.Writer, output string) (err error) {
-	if output == "json" {
-		err = command.PrintJSON(w, r)
-	} else {
-		_, err = fmt.Fprintln(w, command.Printable(strings.TrimSuffix(r.Status+": "+r.Reason, ": ")))
-	}
-	if err == nil && !r.ok() {
-		return errReported
-	}
-	return err
-}

@@ -279,10 +279,7 @@ func printKeys(w io.Writer, list []*waystationv1.Key) error {
 }
 
 func namespaceOrCluster(name string) string {
-	if name == "" {
-		return "(cluster)"
-	}
-	return command.Printable(name)
+	return command.Printable(cmp.Or(name, "(cluster)"))
 }
 
 func keyTitle(k *waystationv1.Key) string {

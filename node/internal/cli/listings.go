@@ -107,8 +107,8 @@ func runRepos(ctx context.Context, cmd *command.Invocation) error {
 	err = cmd.PrintTable(resp, func(w io.Writer) { printRepos(w, resp.GetRepos(), time.Now()) })
 	warnUnanswered(cmd, resp.GetUnanswered())
 	cmd.NoteIfEmpty(ctx, len(resp.GetRepos())+len(resp.GetUnanswered()), "repositories")
-	if resp.GetCursor() != "" && !cmd.JSON() {
-		fmt.Fprintf(cmd.Out, "\nmore with --cursor %s\n", resp.GetCursor())
+	if !cmd.JSON() {
+		printCursor(cmd.Out, resp.GetCursor())
 	}
 	return err
 }

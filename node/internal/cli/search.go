@@ -57,7 +57,7 @@ func searchRepositories(ctx context.Context, cmd *command.Invocation, req *wayst
 			}
 			fmt.Fprintf(w, "%s\t%d\t%d\t%s\n", command.Printable(r.GetRepoId()), r.GetHead(), r.GetBacklog(), sequence)
 		}
-		printSearchCursor(w, all.GetCursor())
+		printCursor(w, all.GetCursor())
 	})
 	if err != nil {
 		return err
@@ -87,11 +87,11 @@ func searchPackets(ctx context.Context, cmd *command.Invocation, req *waystation
 			text := strings.Join(strings.Fields(m.GetBefore()+m.GetMatch()+m.GetAfter()), " ")
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", m.GetSequence(), command.OrDash(m.GetPacketId()), m.GetField(), command.Printable(text))
 		}
-		printSearchCursor(w, all.GetCursor())
+		printCursor(w, all.GetCursor())
 	})
 }
 
-func printSearchCursor(w io.Writer, cursor string) {
+func printCursor(w io.Writer, cursor string) {
 	if cursor != "" {
 		fmt.Fprintf(w, "\nmore with --cursor %s\n", cursor)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
@@ -123,4 +124,15 @@ func readRateFlag(text string, s setting.Setting, m protoreflect.Message) error 
 		return fmt.Errorf("%q: %w", text, err)
 	}
 	return nil
+}
+
+// splitPatterns splits the values of a flag at commas. It keeps empty patterns, which the node
+// refuses: an unset variable in a script must not create a group that takes everything.
+func splitPatterns(values []string) (list []string) {
+	for _, value := range values {
+		for pattern := range strings.SplitSeq(value, ",") {
+			list = append(list, strings.TrimSpace(pattern))
+		}
+	}
+	return list
 }

@@ -53,11 +53,6 @@ func CredentialFlags(fs *pflag.FlagSet, prefix, whose string) {
 	fs.String(prefix+"tls-client-key", "", fmt.Sprintf("PEM `FILE` with the key of that certificate (default: %s)", c.variable(config.TLSClientKeyVariable)))
 }
 
-// isCredentialFlag reports whether an argument, such as "--key-file", is a credential flag that takes a value.
-func isCredentialFlag(flag string) bool {
-	return slices.Contains([]string{"--key-file", "--tls-ca", "--tls-client-cert", "--tls-client-key"}, flag)
-}
-
 func (c *Credentials) variable(name string) string {
 	if c.prefix != "" {
 		return config.TargetVariable(name)

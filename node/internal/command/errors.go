@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -31,7 +32,9 @@ func (e *UnreachableError) Error() string { return e.Message }
 type ErrorList []error
 
 // Err joins the errors. The result is an UnreachableError if the first error is one.
+// Like errors.Join, it ignores nil errors.
 func (l ErrorList) Err() error {
+	l = slices.DeleteFunc(slices.Clone(l), func(err error) bool { return err == nil })
 	if len(l) == 0 {
 		return nil
 	}

@@ -72,13 +72,14 @@ func (h *HelpRequest) Error() string {
 
 // SplitCommonFlags splits leading flags for the address, the namespace, credentials and the output from the remaining arguments.
 func SplitCommonFlags(args []string) (flags, rest []string) {
+	common := []string{"--addr", "--namespace", "--output", "--tls", "--key-file", "--tls-ca", "--tls-client-cert", "--tls-client-key"}
 	for rest = args; len(rest) > 0; {
 		name, _, whole := strings.Cut(rest[0], "=")
 		n := 2
 		if whole || name == "--tls" {
 			n = 1
 		}
-		if name != "--addr" && name != "--namespace" && name != "--output" && name != "--tls" && !isCredentialFlag(name) || len(rest) < n {
+		if !slices.Contains(common, name) || len(rest) < n {
 			break
 		}
 		rest = rest[n:]

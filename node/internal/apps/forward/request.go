@@ -73,10 +73,7 @@ func (c *Config) newRequest(ctx context.Context, url string, d *client.Delivery,
 // Config.Header. Config.Header takes precedence, except for Content-Type.
 func (c *Config) setBaseHeaders(r *http.Request, d *client.Delivery) {
 	r.Header.Set("User-Agent", "waystation")
-	r.Header.Set("Content-Type", "application/octet-stream")
-	if t := c.Header.Get("Content-Type"); t != "" {
-		r.Header.Set("Content-Type", t)
-	}
+	r.Header.Set("Content-Type", cmp.Or(c.Header.Get("Content-Type"), "application/octet-stream"))
 	webhook.Restore(r.Header, d.Metadata)
 	for name, values := range c.Header {
 		switch name {

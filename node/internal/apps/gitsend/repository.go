@@ -2,6 +2,7 @@ package gitsend
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,10 +165,7 @@ type gitError struct {
 }
 
 func (e *gitError) Error() string {
-	if e.message == "" {
-		return "git: " + e.cause.Error()
-	}
-	return "git: " + strings.TrimPrefix(e.message, "fatal: ")
+	return "git: " + cmp.Or(strings.TrimPrefix(e.message, "fatal: "), e.cause.Error())
 }
 
 func (e *gitError) Unwrap() error { return e.cause }

@@ -1,6 +1,7 @@
 package copies
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,10 +63,7 @@ func (c *Copies) checksumSnapshot(ctx context.Context, g storage.RaftGroupID, sn
 		local = nil
 	}
 	sum, err := storage.Checksum(ctx, rateLimitedReader{snapshot.State, limiter}, snapshot.Lower, snapshot.Upper, local)
-	if err == nil && limiter.scanErr != nil {
-		err = limiter.scanErr
-	}
-	if err != nil {
+	if err = cmp.Or(err, limiter.scanErr); err != nil {
 		return nil, fmt.Errorf("read replica: %w", err)
 	}
 	out := &peerv1.VerifyResponse{Index: snapshot.At.Index, Checksum: sum.CRC64, Records: sum.Keys, Bytes: sum.Bytes}

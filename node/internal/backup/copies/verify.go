@@ -105,8 +105,6 @@ func (c *Copies) compareAt(ctx context.Context, g storage.RaftGroupID, leader id
 	c.awaitArmed(ctx, list)
 	if err := c.advanceLeader(ctx, g, leader, index); err != nil {
 		v.Error = err.Error()
-	}
-	if v.GetError() != "" {
 		cancel()
 	}
 	wait.Wait()
@@ -143,16 +141,10 @@ func (c *Copies) newReplicaChecks(g storage.RaftGroupID) (list []*replicaCheck) 
 
 // awaitArmed waits, up to armTimeout, until every replica is armed or has responded.
 func (c *Copies) awaitArmed(ctx context.Context, list []*replicaCheck) {
-	timer := time.NewTimer(armTimeout)
-	defer timer.Stop()
+	ctx, cancel := context.WithTimeout(ctx, armTimeout)
+	defer cancel()
 	for _, a := range list {
-		select {
-		case <-a.armed:
-		case <-timer.C:
-			return
-		case <-ctx.Done():
-			return
-		}
+		cadence.Receive(ctx, a.armed)
 	}
 }
 

@@ -8,6 +8,7 @@ package apply
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"slices"
@@ -118,10 +119,7 @@ func placeOf(p pair) place { return place{p.key.Value, p.key.Line, map[string]in
 
 // lineOf returns the line of a key, or that of the object if the file does not have the key.
 func (p *place) lineOf(key string) int {
-	if line, ok := p.lines[key]; ok {
-		return line
-	}
-	return p.line
+	return cmp.Or(p.lines[key], p.line)
 }
 
 func (r *reader) namespace(at pair) *wantedNamespace {
