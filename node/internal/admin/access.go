@@ -25,10 +25,8 @@ func (x *Access) Confirm(ctx context.Context) error {
 
 // PutAccess implements access.Cluster.
 func (x *Access) PutAccess(ctx context.Context, p meta.PutAccess) (revision uint64, err error) {
-	if x.View().Cluster.FeatureLevel < meta.FeatureKeys { // the partitions need not wait for the level
-		if err := x.admin.raiseClusterLevel(ctx, meta.FeatureKeys, "a key or a limit"); err != nil {
-			return 0, err
-		}
+	if err := x.admin.raiseClusterLevel(ctx, meta.FeatureKeys, "a key or a limit"); err != nil { // the partitions need not wait for the level
+		return 0, err
 	}
 	return x.admin.Calls.PutAccess(ctx, p)
 }

@@ -193,10 +193,7 @@ func (g *Groups) requireFeatureLevel(ctx context.Context, c *repository.GroupCon
 	err := g.Calls.RaiseFeature(ctx, level)
 	if errors.Is(err, meta.ErrFeature) {
 		what := map[string]string{"start": "a time", "worker_rate": "a rate for each worker"}[field]
-		return &refuse.Refusal{
-			Code: refuse.CodeInvalidArgument, Field: field,
-			Message: what + " can be set only once all nodes run a build that supports it: update the older node: " + err.Error(),
-		}
+		return refuse.Invalid(field, what+" can be set only once all nodes run a build that supports it: update the older node: "+err.Error())
 	}
 	return err
 }

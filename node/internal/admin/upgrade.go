@@ -50,10 +50,8 @@ func (a *Admin) requireLevel(ctx context.Context, level uint32, what string) err
 	if a.levelEverywhere.Load() >= level {
 		return nil
 	}
-	if a.Meta.View().Cluster.FeatureLevel < level {
-		if err := a.raiseClusterLevel(ctx, level, what); err != nil {
-			return err
-		}
+	if err := a.raiseClusterLevel(ctx, level, what); err != nil {
+		return err
 	}
 	if slices.ContainsFunc(a.Relay.Partitions(), func(p *actors.Partition) bool { return levelOf(p) < level }) {
 		q := &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_FeatureLevel{FeatureLevel: level}}
@@ -76,6 +74,9 @@ func checkSupport(v *meta.View, level uint32, what string) error {
 // raiseClusterLevel records the feature level in every node's data folder, and then in meta. It does not wait for the partitions.
 func (a *Admin) raiseClusterLevel(ctx context.Context, level uint32, what string) error {
 	v := a.Meta.View()
+	if v.Cluster.FeatureLevel >= level {
+		return nil
+	}
 	if err := checkSupport(v, level, what); err != nil {
 		return err
 	}

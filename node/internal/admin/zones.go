@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/metric"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -70,10 +71,8 @@ func (a *Admin) changeZones(ctx context.Context, field string, edit func(*meta.Z
 	if now := v.Zones(); slices.Equal(now.Preferred, trial.Preferred) && slices.Equal(now.Drained, trial.Drained) {
 		return nil
 	}
-	if v.Cluster.FeatureLevel < meta.FeatureKeys {
-		if err := a.raiseClusterLevel(ctx, meta.FeatureKeys, "a preferred or drained zone"); err != nil {
-			return err
-		}
+	if err := a.raiseClusterLevel(ctx, meta.FeatureKeys, "a preferred or drained zone"); err != nil {
+		return err
 	}
 	var refused error
 	if err := a.Calls.ChangeZones(ctx, func(z *meta.ZoneSettings) { refused = edit(z) }); err != nil {
@@ -137,12 +136,8 @@ func (c *zoneCollector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	for _, z := range s.Zones() {
-		switch {
-		case z.GetName() == "":
-		case z.GetLossSurvived():
-			c.survived.Send(ch, 1, z.GetName())
-		default:
-			c.survived.Send(ch, 0, z.GetName())
+		if z.GetName() != "" {
+			c.survived.Send(ch, enum.Bit[float64](z.GetLossSurvived()), z.GetName())
 		}
 	}
 }

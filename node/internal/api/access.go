@@ -69,12 +69,6 @@ func Finish(ctx context.Context, caller *access.Caller, rule *access.Rule, err e
 	return err
 }
 
-// admitStream wraps the handler of a gRPC method, so that it runs only for an admitted caller, with the
-// caller and its namespace in the stream's context.
-func (c *Calls) admitStream(method string, h grpc.StreamHandler) grpc.StreamHandler {
-	return c.admitStreamWith(method, headerCredentials, h)
-}
-
 // credentialSource returns the values of a call's Authorization header and of its namespace's header.
 type credentialSource func(ctx context.Context) (authorization, namespaces []string)
 
@@ -82,8 +76,9 @@ func headerCredentials(ctx context.Context) (authorization, namespaces []string)
 	return metadata.ValueFromIncomingContext(ctx, "authorization"), metadata.ValueFromIncomingContext(ctx, namespace.MetadataKey)
 }
 
-// admitStreamWith is admitStream for a call whose credentials may be elsewhere than in its headers.
-func (c *Calls) admitStreamWith(method string, credentials credentialSource, h grpc.StreamHandler) grpc.StreamHandler {
+// admitStream wraps the handler of a gRPC method, so that it runs only for an admitted caller, with the
+// caller and its namespace in the stream's context.
+func (c *Calls) admitStream(method string, credentials credentialSource, h grpc.StreamHandler) grpc.StreamHandler {
 	rule, clusterWide := c.rules[ruleName(method)], nsmeta.ClusterWide(method)
 	return func(srv any, stream grpc.ServerStream) (err error) {
 		if rule == nil {
@@ -153,7 +148,7 @@ func (g *GRPC) AdmitOther(method string, srv any, stream grpc.ServerStream, h gr
 	if g.IsPublic(method) {
 		return h(srv, stream)
 	}
-	return g.calls.admitStream(method, h)(srv, stream)
+	return g.calls.admitStream(method, headerCredentials, h)(srv, stream)
 }
 
 // IsPublic reports whether a gRPC method needs no key.

@@ -123,7 +123,8 @@ func (c *Calls) Settle(ctx context.Context, q *waystationv1.SettleRequest) (*way
 	}
 	out := &waystationv1.SettleResponse{Results: make([]*waystationv1.SettlementResult, len(outcomes))}
 	for i := range outcomes {
-		out.Results[i] = settlementResult(&outcomes[i])
+		out.Results[i] = &waystationv1.SettlementResult{}
+		fillSettlement(out.Results[i], &outcomes[i])
 	}
 	return out, nil
 }

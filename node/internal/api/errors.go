@@ -48,16 +48,13 @@ const unknownOutcomeRetryDelay = 100 * time.Millisecond
 
 // ErrorOf converts any error to a refusal.
 func ErrorOf(err error) *refuse.Refusal {
-	var (
-		refusal *refuse.Refusal
-		field   *wire.FieldError
-	)
-	switch {
-	case errors.As(err, &refusal):
+	if refusal, ok := errors.AsType[*refuse.Refusal](err); ok {
 		return refusal
-	case errors.As(err, &field):
+	}
+	if field, ok := errors.AsType[*wire.FieldError](err); ok {
 		return refuse.Invalid(field.Field, field.Message)
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	}
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return &refuse.Refusal{
 			Code: refuse.CodeUnknown, RetryAfter: unknownOutcomeRetryDelay,
 			Message: "the call ended before its outcome was known; send again under the same id or position",

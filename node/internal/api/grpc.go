@@ -55,7 +55,7 @@ func (g *GRPC) Register(r grpc.ServiceRegistrar) {
 		if handler == nil {
 			handler = g.unary(call)
 		}
-		switch handler = g.calls.admitStream("/"+desc.ServiceName+"/"+call.Name, handler); {
+		switch handler = g.calls.admitStream("/"+desc.ServiceName+"/"+call.Name, headerCredentials, handler); {
 		case call.Method.IsStreamingClient():
 		case call.Name == "Publish", call.Name == "Call":
 			handler = g.publishPermits.limitHandler(handler)

@@ -84,7 +84,7 @@ func (g *GRPC) scalerHandler(method string, decode func([]byte) (trigger, error)
 			return GRPCError(err)
 		}
 		t, malformed := decode(request) // t is then empty, and its caller is counted as one without a key
-		err = g.calls.admitStreamWith(method, t.credentials, func(_ any, stream grpc.ServerStream) error {
+		err = g.calls.admitStream(method, t.credentials, func(_ any, stream grpc.ServerStream) error {
 			if err := t.check(stream.Context()); err != nil {
 				return GRPCError(err)
 			}

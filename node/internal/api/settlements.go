@@ -53,12 +53,6 @@ func LeaseRefsOf(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
 	return out
 }
 
-func settlementResult(o *delivery.SettleReply) *waystationv1.SettlementResult {
-	r := &waystationv1.SettlementResult{}
-	fillSettlement(r, o)
-	return r
-}
-
 func fillSettlement(r *waystationv1.SettlementResult, o *delivery.SettleReply) {
 	r.RepoId, r.Sequence, r.Dead, r.Error = o.Repo, uint64(o.Seq), o.Dead, ErrorProto(o.Refusal)
 }

@@ -35,8 +35,8 @@ const (
 
 var errStreamBlocked = Unavailable("the stream has too many requests whose answers are open or unread, and did not take this one: open a new stream with the same worker, and resend the unanswered settlements", 100*time.Millisecond)
 
-// errStreamEnded refuses a message for a stream that does not exist, or that a different caller has opened.
-var errStreamEnded = &refuse.Refusal{
+// ErrStreamEnded refuses a message for a stream that does not exist, or that a different caller has opened.
+var ErrStreamEnded = &refuse.Refusal{
 	Code: refuse.CodeNotFound, Field: "stream",
 	Message: "has ended, or was opened with another key or namespace: open a new stream with the same worker, and resend the unanswered settlements",
 }
@@ -125,16 +125,13 @@ func (t *Streams) Send(ctx context.Context, q *peerv1.SendToStreamRequest) error
 	return t.SendLocal(ctx, q)
 }
 
-// ErrStreamEnded returns the refusal for a message to a stream that does not exist.
-func ErrStreamEnded() error { return errStreamEnded }
-
 // SendLocal is like Send for a stream on this node. It does not keep q. A message that is refused leaves the stream open.
 func (t *Streams) SendLocal(ctx context.Context, q *peerv1.SendToStreamRequest) error {
 	t.mu.Lock()
 	s := t.open[q.GetStream()]
 	t.mu.Unlock()
 	if s == nil || s.owner != ownerOf(ctx) {
-		return errStreamEnded
+		return ErrStreamEnded
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, maxSendWait, errStreamBlocked)
 	defer cancel()
@@ -160,7 +157,7 @@ func sendWhileReading[T any](ctx context.Context, s *splitStream, to chan<- T, v
 	case to <- v:
 		return nil
 	case <-s.reading.Done():
-		return errStreamEnded
+		return ErrStreamEnded
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

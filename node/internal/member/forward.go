@@ -24,10 +24,7 @@ func (m *Member) Forward(ctx context.Context, kind uint8, body []byte) ([]byte, 
 		return nil, err
 	}
 	response, err := peer.Propose(ctx, &peerv1.ProposeRequest{Kind: uint32(kind), Body: body})
-	if err != nil {
-		return nil, err
-	}
-	return response.GetResult(), nil
+	return response.GetResult(), err
 }
 
 // MetaLeader returns the node that leads meta, as far as this node knows.

@@ -236,9 +236,7 @@ func (d *deliverStream) handleRequest(req *peerv1.DeliverRequest) {
 	if req.GetDrain() {
 		d.session.Drain()
 	}
-	if n := req.GetAsk(); n > 0 {
-		d.session.Ask(n)
-	} else if req.GetDecline() {
-		d.session.Ask(0)
+	if n := req.GetAsk(); n > 0 || req.GetDecline() {
+		d.session.Ask(n) // 0 declines
 	}
 }

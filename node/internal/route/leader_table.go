@@ -138,7 +138,7 @@ func (r *Router) linkTo(n Node) *forwardLink {
 	if l := r.links[n.ID]; l != nil && l.node.PeerAddr == n.PeerAddr {
 		return l
 	} else if l != nil {
-		r.retireLink(l)
+		r.spawn(l.close)
 	}
 	l := r.newLink(n)
 	r.links[n.ID] = l
@@ -151,12 +151,7 @@ func (r *Router) closeUnusedLinks(t *leaderTable) {
 	for id, l := range r.links {
 		if n, ok := t.nodes[id]; !ok || n.PeerAddr != l.node.PeerAddr {
 			delete(r.links, id)
-			r.retireLink(l)
+			r.spawn(l.close)
 		}
 	}
-}
-
-// retireLink closes a link without waiting for it. The caller holds r.mu.
-func (r *Router) retireLink(l *forwardLink) {
-	r.spawn(l.close)
 }

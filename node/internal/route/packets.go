@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/waystation/waystation/actors"
@@ -31,19 +32,12 @@ type packetsByLink struct {
 }
 
 func (x *packetsByLink) add(l *forwardLink, p routedPacket) {
-	for i := range x.links {
-		if x.links[i] == l {
-			x.lists[i] = append(x.lists[i], p)
-			return
-		}
+	i := slices.Index(x.links, l)
+	if i < 0 {
+		i = len(x.links)
+		x.links = append(x.links, l)
+		x.lists = slices.Grow(x.lists, 1)[:i+1] // reuses the memory of an earlier list
 	}
-	x.links = append(x.links, l)
-	if n := len(x.links); n <= cap(x.lists) {
-		x.lists = x.lists[:n] // reuses the memory of that list
-	} else {
-		x.lists = append(x.lists, nil)
-	}
-	i := len(x.links) - 1
 	x.lists[i] = append(x.lists[i], p)
 }
 

@@ -96,7 +96,7 @@ func (r *Router) Stop(ctx context.Context) error {
 	r.cancel()
 	for id, l := range r.links {
 		delete(r.links, id)
-		r.retireLink(l)
+		r.spawn(l.close)
 	}
 	r.mu.Unlock()
 	r.spawnMu.Lock()

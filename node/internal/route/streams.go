@@ -15,12 +15,12 @@ func (r *Router) Streams() *api.Streams { return r.streams }
 func (r *Router) forwardToStream(ctx context.Context, node string, q *peerv1.SendToStreamRequest) error {
 	n, known := r.table.Load().nodes[node]
 	if !known {
-		return api.ErrStreamEnded()
+		return api.ErrStreamEnded
 	}
 	err := r.invoke(ctx, leaderAddr{n.ID, n.PeerAddr}, peerv1.Peer_SendToStream_FullMethodName, q, &peerv1.SendToStreamResponse{})
 	switch {
 	case errors.Is(err, refusedOlderLeader): // the node has restarted with an older version that has no HTTP work streams
-		return api.ErrStreamEnded()
+		return api.ErrStreamEnded
 	case errors.Is(err, refusedUnsent), errors.Is(err, refusedNoAnswer):
 		return refusedStreamNode
 	}
