@@ -20,6 +20,7 @@ import (
 	"github.com/waystation/waystation/internal/parallel"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/api"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
@@ -180,4 +181,21 @@ func raisePartitionLevels(ctx context.Context, partitions []*actors.Partition, l
 		return fmt.Errorf("raise the partitions' feature level: %w", err)
 	}
 	return nil
+}
+
+var _ api.Levels = (*Admin)(nil)
+
+// EnableUnordered implements api.Levels.
+func (a *Admin) EnableUnordered(ctx context.Context) error {
+	return a.requireLevel(ctx, meta.FeatureCostly, "an unordered packet")
+}
+
+// CheckNextSupport implements api.Levels. The partition's leader checks the level itself, because this node's
+// view may lag behind an upgrade.
+func (a *Admin) CheckNextSupport() error {
+	v := a.Meta.View()
+	if v.Cluster.FeatureLevel >= meta.FeatureCostly {
+		return nil
+	}
+	return checkSupport(v, meta.FeatureCostly, "a settlement with next packets")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -239,4 +240,12 @@ func (d *deliverStream) handleRequest(req *peerv1.DeliverRequest) {
 	if n := req.GetAsk(); n > 0 || req.GetDecline() {
 		d.session.Ask(n) // 0 declines
 	}
+}
+
+// onRevoked queues a revocation for the worker's entry node.
+func (d *deliverStream) onRevoked(x delivery.RenewReply) {
+	d.Lock()
+	d.revoked = append(d.revoked, &waystationv1.RenewResult{RepoId: x.Repo, LeaseToken: uint64(x.Token), Error: api.ErrorProto(x.Refusal)})
+	d.Unlock()
+	cadence.Wake(d.Wake)
 }

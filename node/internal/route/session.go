@@ -334,3 +334,18 @@ func (s *routedSession) Close() {
 func (s *routedSession) partitionOf(repo string) repository.PartitionID {
 	return s.r.partitionOf(s.ns, []byte(repo))
 }
+
+// onRevoked ends a lease that its leader has revoked: it frees the lease's credit, drops its queued
+// deliveries and notifies the worker. The caller must not hold s.mu.
+func (s *routedSession) onRevoked(x delivery.RenewReply) {
+	if notify := s.cfg.OnRevoked; notify != nil {
+		notify(x)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ledger.endLease(leaseKey{x.Repo, x.Token})
+	s.queue = slices.DeleteFunc(s.queue, func(d delivery.Delivery) bool { return d.Token == x.Token && d.Repo == x.Repo })
+	if s.local != nil { // otherwise the session is still being opened
+		s.lendCredit()
+	}
+}

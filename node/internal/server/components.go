@@ -206,3 +206,19 @@ func notProposed(err error) bool {
 	return errors.Is(err, cluster.ErrNotLeader) || errors.Is(err, cluster.ErrDropped) ||
 		errors.Is(err, cluster.ErrStopped) || errors.Is(err, cluster.ErrNoGroup)
 }
+
+// partitionListener passes the partitions' events to the delivery service, and wakes reconcileLoop
+// when this node starts to lead a partition.
+type partitionListener struct {
+	*delivery.Service
+	node *node
+}
+
+// LeaderStarted implements actors.PartitionListener.
+func (l *partitionListener) LeaderStarted(p *actors.Partition, term uint64) {
+	// Log time must not fall behind the time that earlier leaders used.
+	l.node.clock.Raise(repository.Read(p, (*repository.View).LogTime))
+	l.Service.LeaderStarted(p, term)
+	l.node.admin.Schedules.Notify()
+	cadence.Wake(l.node.changed)
+}
