@@ -40,11 +40,7 @@ func (h *Handler) RedriveOrDiscard(ctx context.Context, o DeadLetterCommand) (do
 	if o.Seq != 0 && o.Repo == "" {
 		return done, refuse.Invalid("repo_id", "is required with a sequence")
 	}
-	g, err := h.delivery.GroupID(o.Group)
-	if err != nil {
-		return done, err
-	}
-	from, last, after, err := h.partitionRange(&o.DeadLetterQuery)
+	g, from, last, after, err := h.deadLetterRange(&o.DeadLetterQuery)
 	if err != nil {
 		return done, err
 	}

@@ -35,11 +35,7 @@ func (h *Handler) CountDead(ctx context.Context, q DeadLetterQuery) (*waystation
 	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, err
 	}
-	g, err := h.delivery.GroupID(q.Group)
-	if err != nil {
-		return nil, err
-	}
-	at, last, after, err := h.partitionRange(&q)
+	g, at, last, after, err := h.deadLetterRange(&q)
 	if err != nil {
 		return nil, err
 	}

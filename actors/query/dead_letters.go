@@ -73,11 +73,7 @@ func (h *Handler) DeadLetters(ctx context.Context, q DeadLetterQuery) (dead []*w
 	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, "", err
 	}
-	g, err := h.delivery.GroupID(q.Group)
-	if err != nil {
-		return nil, "", err
-	}
-	from, last, after, err := h.partitionRange(&q)
+	g, from, last, after, err := h.deadLetterRange(&q)
 	if err != nil {
 		return nil, "", err
 	}
@@ -139,24 +135,27 @@ func checkDeadLetterQuery(q *DeadLetterQuery) error {
 	return q.Errors.Check()
 }
 
-// partitionRange returns the partitions that a query covers, and the key after which it starts in
-// the first.
-func (h *Handler) partitionRange(q *DeadLetterQuery) (from, last int, after []byte, err error) {
+// deadLetterRange returns the group and the partitions that a query covers, and the key after which
+// it starts in the first partition.
+func (h *Handler) deadLetterRange(q *DeadLetterQuery) (g repository.GroupID, from, last int, after []byte, err error) {
+	if g, err = h.delivery.GroupID(q.Group); err != nil {
+		return 0, 0, 0, nil, err
+	}
 	last = len(h.partitions) - 1
 	if q.Repo != "" {
 		from = h.partitionIndex(q.Repo)
 		last = from
 	}
 	if q.Cursor == "" {
-		return from, last, nil, nil
+		return g, from, last, nil, nil
 	}
 	partition, key, ok := strings.Cut(q.Cursor, ".")
 	at, errAt := strconv.Atoi(partition)
 	after, errKey := hex.DecodeString(key)
 	if !ok || errAt != nil || errKey != nil || at < from || at > last {
-		return 0, 0, nil, refuse.Invalid("cursor", "is not one that this list returned")
+		return 0, 0, 0, nil, refuse.Invalid("cursor", "is not one that this list returned")
 	}
-	return at, last, after, nil
+	return g, at, last, after, nil
 }
 
 // readDeadLetters reads one partition's part of a page. It stops when the reply is full, and omits

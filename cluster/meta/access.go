@@ -30,13 +30,11 @@ func (r *AccessRecord) storedName() string { return r.Name }
 func (r *AccessRecord) record() Record     { return accessRecord(r) }
 func (*AccessRecord) revisionTable() byte  { return tableAccessRevision }
 
-func accessKey(name string) []byte { return append(tablePrefix(tableAccess), name...) }
-
 func accessRecord(r *AccessRecord) Record {
 	b := binary.BigEndian.AppendUint64([]byte{version1}, r.ID)
 	b = binary.BigEndian.AppendUint32(b, r.Version)
 	b = binary.BigEndian.AppendUint64(b, uint64(r.UsedMs))
-	return Record{accessKey(r.Name), appendBytes(b, r.Data)}
+	return Record{append(tablePrefix(tableAccess), r.Name...), appendBytes(b, r.Data)}
 }
 
 func parseAccess(k, b []byte) (*AccessRecord, error) {

@@ -31,10 +31,8 @@ type catalogRecord interface {
 const revisionGap = 1 << 32
 
 // Named returns the record with a stored name, or nil.
-func (c *Catalog[R]) Named(name string) (r R) {
-	if i, ok := c.find(name); ok {
-		return c.List[i]
-	}
+func (c *Catalog[R]) Named(name string) R {
+	r, _ := findSorted(c.List, name, func(r R, name string) int { return strings.Compare(r.storedName(), name) })
 	return r
 }
 
@@ -48,10 +46,6 @@ func (c *Catalog[R]) In(id namespace.ID) []R {
 	return c.List[from:to:to]
 }
 
-func (c *Catalog[R]) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(c.List, name, func(r R, name string) int { return strings.Compare(r.storedName(), name) })
-}
-
 // raiseRevision increases the revision and returns it. The receiver must belong to ch.next, as for the methods put and drop.
 func (c *Catalog[R]) raiseRevision(ch *stateChange) uint64 {
 	var none R
@@ -62,11 +56,7 @@ func (c *Catalog[R]) raiseRevision(ch *stateChange) uint64 {
 
 // put adds or replaces a record. It modifies c.List in place, so the caller must have cloned the list.
 func (c *Catalog[R]) put(ch *stateChange, r R) {
-	if i, ok := c.find(r.storedName()); ok {
-		c.List[i] = r
-	} else {
-		c.List = slices.Insert(c.List, i, r)
-	}
+	upsertSorted(&c.List, r, func(a, b R) int { return strings.Compare(a.storedName(), b.storedName()) })
 	ch.addRecord(r.record())
 }
 

@@ -102,12 +102,9 @@ func (c *SetMap) append(b []byte) []byte {
 
 func readSetMap(d *decoder) Command {
 	c := &SetMap{Generation: d.Uint64(), Why: d.name()}
-	for range d.Uint16() {
+	for groups := d.Uint16(); groups > 0 && d.Err() == nil; groups-- {
 		g := DesiredRaftGroup{Group: storage.RaftGroupID(d.Uint32())}
-		for range d.Uint16() {
-			if d.Err() != nil {
-				return c
-			}
+		for n := d.Uint16(); n > 0 && d.Err() == nil; n-- {
 			r := DesiredReplica{Replica: storage.ReplicaID(d.Uint64()), Node: d.id(), Role: Role(d.Byte()), Leader: d.bool()}
 			g.Replicas = append(g.Replicas, r)
 		}

@@ -122,7 +122,9 @@ func (b *recordRewriter) rewrite(r Record) (err error) {
 		b.groupsSeen = append(b.groupsSeen, g)
 		b.put(r)
 	case tableNamespace:
-		err = b.rewriteNamespace(r)
+		var n Namespace
+		n, err = parseNamespace(r.Key, r.Value)
+		b.namespaces[n.ID] = n
 	case tableProducer:
 		err = b.rewriteProducer(r)
 	case tableSchedule:

@@ -6,12 +6,6 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-func (b *recordRewriter) rewriteNamespace(r Record) error {
-	n, err := parseNamespace(r.Key, r.Value)
-	b.namespaces[n.ID] = n
-	return err
-}
-
 // addNamespaces stores the namespaces, with the newest settings that meta or any partition has: a
 // partition would ignore later changes as long as their versions are lower than its own. nextID is
 // the old value of the counter. A namespace that only the partitions know was deleted if its number

@@ -126,17 +126,9 @@ func appendReplicas(b []byte, ids []storage.ReplicaID) []byte {
 	return b
 }
 
-func (d *decoder) replicas() []storage.ReplicaID {
-	n := int(d.Uint16())
-	if n*8 > len(d.Rest()) {
-		d.Fail()
-	}
-	if n == 0 || d.Err() != nil {
-		return nil
-	}
-	ids := make([]storage.ReplicaID, n)
-	for i := range ids {
-		ids[i] = storage.ReplicaID(d.Uint64())
+func (d *decoder) replicas() (ids []storage.ReplicaID) {
+	for n := d.Uint16(); n > 0 && d.Err() == nil; n-- {
+		ids = append(ids, storage.ReplicaID(d.Uint64()))
 	}
 	return ids
 }

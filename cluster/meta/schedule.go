@@ -40,8 +40,6 @@ func (s *Schedule) storedName() string { return s.Name }
 func (s *Schedule) record() Record     { return scheduleRecord(s) }
 func (*Schedule) revisionTable() byte  { return tableScheduleRevision }
 
-func scheduleKey(name string) []byte { return append(tablePrefix(tableSchedule), name...) }
-
 func scheduleRecord(s *Schedule) Record {
 	b := binary.BigEndian.AppendUint64([]byte{version1}, s.ID)
 	b = binary.BigEndian.AppendUint32(b, s.Version)
@@ -49,7 +47,7 @@ func scheduleRecord(s *Schedule) Record {
 	b = binary.BigEndian.AppendUint16(b, s.Partition)
 	b = binary.BigEndian.AppendUint16(append(b, enum.Bit[byte](s.Moving)), s.From)
 	b = appendName(binary.BigEndian.AppendUint64(b, uint64(s.LastMs)), s.LastLocal)
-	return Record{scheduleKey(s.Name), appendBytes(b, s.Definition)}
+	return Record{append(tablePrefix(tableSchedule), s.Name...), appendBytes(b, s.Definition)}
 }
 
 func parseSchedule(k, b []byte) (*Schedule, error) {

@@ -30,11 +30,9 @@ func Open(state *storage.State) (*Store, error) {
 	if _, err := readApplied(state); err != nil {
 		return nil, fmt.Errorf("open meta: %w", err)
 	}
-	v, err := readView(state)
-	if err != nil {
-		return nil, fmt.Errorf("open meta: %w", err)
+	if err := s.Installed(); err != nil {
+		return nil, err
 	}
-	s.view.Store(v)
 	return s, nil
 }
 

@@ -125,10 +125,7 @@ func (v *View) ReplicaOn(g storage.RaftGroupID, n identity.NodeID) (storage.Repl
 
 // Replica returns a replica of group g that meta still knows.
 func (v *View) Replica(g storage.RaftGroupID, id storage.ReplicaID) (Replica, bool) {
-	if i, ok := v.findReplica(g, id); ok {
-		return v.Replicas[i], true
-	}
-	return Replica{}, false
+	return findSorted(v.Replicas, Replica{Group: g, ID: id}, compareReplicas)
 }
 
 // MustDelete reports whether meta has permanently discarded replica id of group g, so that its node

@@ -31,15 +31,13 @@ type faultScheduler struct {
 func (f *faultScheduler) repeat(ctx, life context.Context, fault options.Fault) error {
 	ticker := time.NewTicker(fault.Every)
 	defer ticker.Stop()
-	for {
-		if !cadence.Receive(ctx, ticker.C) {
-			return nil
-		}
+	for cadence.Receive(ctx, ticker.C) {
 		err := f.track(string(fault.Kind), func(began func(string)) error { return f.fleet.Do(life, fault, began) })
 		if err != nil {
 			return fmt.Errorf("fault %s: %w", fault.Kind, err)
 		}
 	}
+	return nil
 }
 
 // rollingRestart restarts each node once, spread evenly over the measured period.

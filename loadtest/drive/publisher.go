@@ -169,10 +169,7 @@ func (p *publisher) waitUntilDue(ctx context.Context, begin time.Duration, n int
 		return due
 	}
 	// A closed loop also waits for the workers. Otherwise their backlog would grow without limit.
-	for p.maxUnsettled > 0 && p.verifier.Live().Open >= p.maxUnsettled {
-		if !sleep(ctx, time.Millisecond) {
-			break
-		}
+	for p.maxUnsettled > 0 && p.verifier.Live().Open >= p.maxUnsettled && sleep(ctx, time.Millisecond) {
 		now = p.clock.now()
 	}
 	return now

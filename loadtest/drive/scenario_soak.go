@@ -80,11 +80,8 @@ var soakMetrics = []soakMetric{
 // quarters returns the median of each quarter of the samples.
 func (m *soakMetric) quarters(samples []resourceSample) (q [4]float64) {
 	for i := range q {
-		var values []float64
-		for k := i * len(samples) / 4; k < (i+1)*len(samples)/4; k++ {
-			values = append(values, m.value(&samples[k].nodeResources))
-		}
-		q[i] = report.Median(values)
+		quarter := samples[i*len(samples)/4 : (i+1)*len(samples)/4]
+		q[i] = report.MedianOf(quarter, func(s resourceSample) float64 { return m.value(&s.nodeResources) })
 	}
 	return q
 }

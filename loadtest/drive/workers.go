@@ -69,10 +69,7 @@ func (r *testRun) drain(ctx context.Context) error {
 	deadline, cancel := context.WithTimeout(ctx, r.o.Drain)
 	defer cancel()
 	progress, at := r.verifier.Live().Settled, r.clock.now()
-	for r.verifier.Live().Open > 0 {
-		if !sleep(deadline, 5*time.Millisecond) {
-			break
-		}
+	for r.verifier.Live().Open > 0 && sleep(deadline, 5*time.Millisecond) {
 		now := r.clock.now()
 		switch settled := r.verifier.Live().Settled; {
 		case settled != progress:

@@ -142,13 +142,7 @@ func restartAll(ctx context.Context, nodes []*Node, away time.Duration, killed f
 	return cmp.Or(parallel.Each(hit, func(n *Node) error { return n.start(ctx) })...)
 }
 
-func joinNames(nodes []*Node) string {
-	var names []string
-	for _, n := range nodes {
-		names = append(names, n.Name())
-	}
-	return strings.Join(names, ", ")
-}
+func joinNames(nodes []*Node) string { return strings.Join(collect(nodes, (*Node).Name), ", ") }
 
 // RollingRestart drains and restarts each node in turn. Before each node it waits for full
 // replication and calls turn, which may block. It stops early if turn returns false.

@@ -176,19 +176,20 @@ func (f *Fleet) list() []*Node {
 
 // Targets returns the gRPC addresses of all nodes, separated by commas.
 func (f *Fleet) Targets() string {
-	var targets []string
-	for _, n := range f.list() {
-		targets = append(targets, n.Address())
-	}
-	return strings.Join(targets, ",")
+	return strings.Join(collect(f.list(), (*Node).Address), ",")
 }
 
 // HTTPAddresses returns the HTTP addresses of all nodes.
-func (f *Fleet) HTTPAddresses() (addresses []string) {
-	for _, n := range f.list() {
-		addresses = append(addresses, n.spec.Addresses.HTTP)
+func (f *Fleet) HTTPAddresses() []string {
+	return collect(f.list(), func(n *Node) string { return n.spec.Addresses.HTTP })
+}
+
+// collect returns a text for each node.
+func collect(nodes []*Node, text func(*Node) string) (texts []string) {
+	for _, n := range nodes {
+		texts = append(texts, text(n))
 	}
-	return addresses
+	return texts
 }
 
 // Died yields the reason when a node exits unexpectedly.
@@ -222,9 +223,5 @@ func (f *Fleet) Stop() {
 
 // LogTails returns the last lines of each node's log, for error messages.
 func (f *Fleet) LogTails() string {
-	var b strings.Builder
-	for _, n := range f.list() {
-		fmt.Fprintf(&b, "-- %s:\n%s", n.Name(), n.LogTail())
-	}
-	return b.String()
+	return strings.Join(collect(f.list(), func(n *Node) string { return "-- " + n.Name() + ":\n" + n.LogTail() }), "")
 }

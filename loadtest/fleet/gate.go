@@ -44,11 +44,8 @@ func (g *trafficGate) isOpen(ways ...direction) (bool, <-chan struct{}) {
 func (g *trafficGate) waitOpen(ctx context.Context, w direction) bool {
 	for {
 		open, changed := g.isOpen(w)
-		if open {
-			return true
-		}
-		if !cadence.Receive(ctx, changed) {
-			return false
+		if open || !cadence.Receive(ctx, changed) {
+			return open
 		}
 	}
 }

@@ -64,10 +64,7 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.SetOutput(io.Discard)
 	fs.IntVar(&o.Nodes, "nodes", o.Nodes, "`N` Number of local nodes to start, as processes in a temporary folder: 1 to 9.")
 	fs.IntVar(&o.Replication, "replication", o.Replication, "`N` Replicas per partition: 1, 3 or 5.")
-	fs.Func("grow", "`N,N,...` Resize the cluster to each size in turn, such as 1,3,1. Each size gets an equal share of the test, and the load lasts until the last size is reached.", func(s string) (err error) {
-		o.Grow, err = parseGrow(s)
-		return err
-	})
+	fs.Func("grow", "`N,N,...` Resize the cluster to each size in turn, such as 1,3,1. Each size gets an equal share of the test, and the load lasts until the last size is reached.", parsedInto(&o.Grow, parseGrow))
 	fs.BoolVar(&o.RollingRestart, "rolling-restart", o.RollingRestart, "Drain and restart each node in turn, spread over --duration. The load lasts until all nodes are back.")
 	fs.StringVar(&o.Targets, "target", o.Targets, "`HOST:PORT,...` Test running nodes instead of starting local ones. Give their gRPC addresses (port 7400 by default). WAYSTATION_KEY, WAYSTATION_KEY_FILE, WAYSTATION_TLS_CA and the other WAYSTATION_TLS variables apply as on the command line. The key needs admin, or publish and read with --phases publish.")
 	fs.Func("secure", "`LEVEL` Make the local nodes require keys, or with tls both keys and TLS. The load uses a key that has publish, work and read for its own repositories and group.", func(s string) error { o.Secure = Security(s); return nil })
@@ -79,10 +76,7 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.Float64Var(&o.Skew, "skew", o.Skew, "`EXPONENT` Zipf exponent of the synthetic workload: repository n gets 1/n^EXPONENT as many packets as the first. Default: 0, which is uniform.")
 	fs.IntVar(&o.Together, "together", o.Together, "`N` Number of synthetic packets sent to one repository at once.")
 	fs.Float64Var(&o.Rate, "rate", o.Rate, "`N` Packets per second. Default: 0, a closed loop that sends as fast as the nodes and workers allow.")
-	fs.Func("burst", "`SPEC` Multiply --rate for a while. 10x:at=5s,for=5s sends ten times the rate for 5s, starting 5s after the warm-up.", func(s string) (err error) {
-		o.Burst, err = ParseBurst(s)
-		return err
-	})
+	fs.Func("burst", "`SPEC` Multiply --rate for a while. 10x:at=5s,for=5s sends ten times the rate for 5s, starting 5s after the warm-up.", parsedInto(&o.Burst, ParseBurst))
 	fs.IntVar(&o.Window, "window", o.Window, "`N` Maximum number of packets that wait for a receipt.")
 	fs.IntVar(&o.Connections, "connections", o.Connections, "`N` Maximum number of publishing connections. The client uses at most one per two cores.")
 	fs.IntVar(&o.Workers, "workers", o.Workers, "`N` Number of workers.")
@@ -94,19 +88,13 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.DurationVar(&o.Drain, "drain", o.Drain, "`DURATION` Maximum wait, after the load, for the remaining packets to be settled.")
 	fs.DurationVar(&o.Lease, "lease", o.Lease, "`DURATION` Length of the workers' leases.")
 	fs.IntVar(&o.Batch, "batch", o.Batch, "`N` Maximum number of packets delivered under one lease. Default: 0, which adapts up to 32.")
-	fs.Func("scenario", "`SPEC` Run a scenario: workers-die, isolation, backlog, burst, crowd, namespaces, soak, tenants or weekend. See above.", func(s string) (err error) {
-		o.Scenario, err = ParseScenario(s)
-		return err
-	})
+	fs.Func("scenario", "`SPEC` Run a scenario: workers-die, isolation, backlog, burst, crowd, namespaces, soak, tenants or weekend. See above.", parsedInto(&o.Scenario, ParseScenario))
 	fs.Float64Var(&o.Resend, "resend", o.Resend, "`FRACTION` Share of packets that are sent twice, from 0 to 1.")
 	fs.Func("ids", "`KIND` How resends are deduplicated: position or id. Default: position.", func(s string) error { o.IDs = IDs(s); return nil })
 	fs.IntVar(&o.PrefillIDs, "prefill-ids", o.PrefillIDs, "`N` Store N packet ids in the node before the load, as if they had arrived in the last 50 minutes.")
 	fs.StringVar(&o.Data, "data", o.Data, "`FOLDER` Keep the local node's data in FOLDER for the next test. Default: a temporary folder.")
 	fs.StringVar(phases, "phases", *phases, "`LIST` publish,work runs workers. publish runs none, and reads every repository back at the end.")
-	fs.Func("fault", "`SPEC,...` Inject faults during the load, such as kill:every=5s,pause:every=7s,for=1s. The faults are kill, pause, partition, powerloss, slowdisk, site and link. Each needs every=DURATION. All but powerloss take for=DURATION, and slowdisk takes delay=DURATION. See above for site and link.", func(s string) (err error) {
-		o.Faults, err = ParseFaults(s)
-		return err
-	})
+	fs.Func("fault", "`SPEC,...` Inject faults during the load, such as kill:every=5s,pause:every=7s,for=1s. The faults are kill, pause, partition, powerloss, slowdisk, site and link. Each needs every=DURATION. All but powerloss take for=DURATION, and slowdisk takes delay=DURATION. See above for site and link.", parsedInto(&o.Faults, ParseFaults))
 	fs.StringVar(&o.Between, "between", o.Between, "`KIND` What connects the nodes for --sites and --fault partition: namespaces, proxies or auto. auto uses network namespaces if permitted.")
 	o.Sites.addFlags(fs)
 	fs.Uint64Var(&o.Seed, "seed", o.Seed, "`N` Seed of the workload. Default: a random seed, which is printed.")
@@ -114,6 +102,14 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.StringVar(&o.HTML, "html", o.HTML, "`FILE` Write the result to FILE as an HTML page with charts.")
 	fs.StringVar(&o.Profile, "profile", o.Profile, "`FOLDER` Write CPU profiles of the load test and its nodes, taken during the measured load. View one with: go tool pprof -http :0 FOLDER/node-1.pprof")
 	return fs
+}
+
+// parsedInto returns a flag parser that stores its value in the given field.
+func parsedInto[T any](field *T, parse func(string) (T, error)) func(string) error {
+	return func(s string) (err error) {
+		*field, err = parse(s)
+		return err
+	}
 }
 
 // parseGrow parses comma-separated node counts.

@@ -21,17 +21,12 @@ type Page struct {
 //go:embed page.html
 var pageText string
 
-// pageTemplate parses the template on each call; a test writes only one page.
-func pageTemplate() (*template.Template, error) {
-	return template.New("page").Funcs(template.FuncMap{
+// Write writes the page. It parses the template on each call; a test writes only one page.
+func (p *Page) Write(w io.Writer) error {
+	t, err := template.New("page").Funcs(template.FuncMap{
 		"count": func(n int64) string { return Count(float64(n)) }, "seconds": seconds, "millis": Millis,
 		"rate": Count, "inc": func(i int) int { return i + 1 },
 	}).Parse(pageText)
-}
-
-// Write writes the page.
-func (p *Page) Write(w io.Writer) error {
-	t, err := pageTemplate()
 	if err == nil {
 		err = t.Execute(w, p)
 	}
