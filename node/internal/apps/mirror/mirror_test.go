@@ -193,7 +193,7 @@ func TestWarningsNameThePacket(t *testing.T) {
 func TestEachPacketWithARepeatedIDIsForwarded(t *testing.T) {
 	for _, unordered := range []bool{false, true} {
 		testkit.Bubble(t, func(t *testing.T) {
-			source, target := clienttest.New(t).Client(t), clienttest.New(t).Client(t)
+			source, target := serveInMemory(t, time.Minute), serveInMemory(t, time.Minute)
 			m := testkit.Must(New(Config{
 				Source: source, Target: target, SourceID: "src", TargetID: "dst", Group: "mirror", Options: []client.WorkOption{client.WithMaxPackets(1)}, Logger: quiet,
 			}))
@@ -201,7 +201,7 @@ func TestEachPacketWithARepeatedIDIsForwarded(t *testing.T) {
 			for _, text := range []string{"a", "a", "b"} {
 				repo = testkit.Must(source.Publish(t.Context(), &client.Packet{RepoID: "r", PacketID: "nightly", Content: []byte(text), Unordered: unordered})).RepoID
 				testkit.NoError(t, m.Run(t.Context()))
-				time.Sleep(65 * time.Minute)
+				time.Sleep(3 * time.Minute)
 			}
 			for p, err := range target.AllPackets(t.Context(), repo, 0) {
 				testkit.NoError(t, err)
