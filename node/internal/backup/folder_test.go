@@ -32,11 +32,12 @@ import (
 func serve(t *testing.T, dir string) (c *client.Client, addr string, stop func()) {
 	t.Helper()
 	cfg := config.Default()
+	cfg.MemoryLimit = 512 * config.MiB // a large node clears up to 1 GiB of the shared heap at each start
 	cfg.Name, cfg.ClusterName, cfg.Partitions, cfg.DataDir, cfg.Limits.DiskReserve = "one", "backup-test", 2, dir, 0
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer, cfg.Join = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "none"
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- server.Run(ctx, cfg, io.Discard, quiet, server.Hooks{}) }()
+	go func() { ended <- server.Run(ctx, cfg, io.Discard, quiet, server.Hooks{HeapLimit: 2 << 30}) }()
 	stop = sync.OnceFunc(func() {
 		if c != nil {
 			_ = c.Close()

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -86,9 +87,19 @@ func child(path string) int {
 	return code
 }
 
+// heapLimit is shared by the nodes of all parallel tests.
+const heapLimit = 2 << 30
+
+// restoreHeapLimit undoes the effect of --memory-limit on this process when the test ends.
+func restoreHeapLimit(t *testing.T) {
+	before := debug.SetMemoryLimit(-1)
+	t.Cleanup(func() { debug.SetMemoryLimit(before) })
+}
+
 // testConfig returns the settings of a node that runs alone, on free ports and in a new folder.
 func testConfig(t *testing.T) config.Config {
 	cfg := config.Default()
+	cfg.MemoryLimit = 512 * config.MiB // a large node clears up to 1 GiB of the shared heap at each start
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.Name, cfg.Join, cfg.DataDir, cfg.Partitions, cfg.Limits.DiskReserve = "test", "none", filepath.Join(t.TempDir(), "data"), 2, 0
 	return cfg
@@ -156,7 +167,9 @@ func serve(t *testing.T, cfg config.Config) (e *config.Endpoints, stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- server.Run(ctx, cfg, io.Discard, slog.New(slog.DiscardHandler), server.Hooks{}) }()
+	go func() {
+		ended <- server.Run(ctx, cfg, io.Discard, slog.New(slog.DiscardHandler), server.Hooks{HeapLimit: heapLimit})
+	}()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {

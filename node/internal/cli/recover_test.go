@@ -20,7 +20,7 @@ func stoppedDataDir(t *testing.T) (dir string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	serves := writerFunc(func(p []byte) (int, error) { cancel(); return len(p), nil }) // the banner
-	if err := server.Run(ctx, cfg, serves, slog.New(slog.DiscardHandler), server.Hooks{}); err != nil {
+	if err := server.Run(ctx, cfg, serves, slog.New(slog.DiscardHandler), server.Hooks{HeapLimit: heapLimit}); err != nil {
 		t.Fatal(err)
 	}
 	return cfg.DataDir

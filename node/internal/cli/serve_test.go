@@ -13,6 +13,7 @@ import (
 // A setting that turns out to be wrong only at the start is reported like any other: with its
 // source, a remedy and the usage exit code.
 func TestSettingsThatAStartRefuses(t *testing.T) {
+	restoreHeapLimit(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +46,7 @@ func TestSettingsThatAStartRefuses(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			args := []string{"--join", "none", "--data-dir", filepath.Join(t.TempDir(), "data")}
+			args := []string{"--join", "none", "--memory-limit", "512MiB", "--data-dir", filepath.Join(t.TempDir(), "data")}
 			for _, flag := range []string{"listen", "http", "gossip", "peer"} {
 				if flag != x.elsewhere {
 					args = append(args, "--"+flag, "127.0.0.1:0")

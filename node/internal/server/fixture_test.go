@@ -55,6 +55,7 @@ func newWatchedRun(t *testing.T) *watchedInstance {
 	cfg.DataDir, cfg.MemoryLimit, cfg.Limits.DiskReserve = t.TempDir(), 256*config.MiB, 0
 	w := &watchedInstance{FS: vfs.NewMem(), onBanner: func() error { return errInjected }}
 	w.instance = &instance{cfg: cfg, stdout: w, logger: noLog(), registry: prometheus.NewRegistry(), fatal: make(chan error, 1), hooks: Hooks{Disk: w}}
+	w.hooks.HeapLimit = math.MaxInt64 // other tests share this process: one node's limit would slow them down and cause findings
 	w.bootstrap = &bootstrapper{cfg: &w.cfg}
 	return w
 }
@@ -82,7 +83,6 @@ func startFixture(t *testing.T, changes ...func(*instance)) *fixture {
 	f := &fixture{t: t, ctx: ctx, run: w.instance, shutDown: func() { cancel(); <-over }}
 	f.free.Store(1 << 40)
 	w.logger, w.hooks.DiskFree, w.cfg.Limits.DiskReserve = textLog(&f.log), f.free.Load, testReserve
-	w.hooks.HeapLimit = math.MaxInt64 // other tests share this process, so its memory use must not cause a finding
 	w.onBanner = func() error { close(banner); return nil }
 	for _, change := range changes {
 		change(w.instance)
