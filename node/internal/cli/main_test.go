@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	for _, name := range homeVariables {
 		_ = os.Setenv(name, home)
 	}
-	_ = flag.Set("test.parallel", "6") // raise the default, because most tests only wait for a node's timers
+	_ = flag.Set("test.parallel", "10") // raise the default, because most tests only wait for a node's timers
 	code := testkit.RunTests(m)
 	_ = os.RemoveAll(home)
 	os.Exit(code)

@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 		os.Exit(child(dir))
 	}
 	// Run more tests in parallel than there are processors, because these tests spend most of their time waiting.
-	if err := flag.Set("test.parallel", strconv.Itoa(3*runtime.GOMAXPROCS(0))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(max(12, 3*runtime.GOMAXPROCS(0)))); err != nil {
 		panic(err)
 	}
 	testkit.Main(m)

@@ -5,6 +5,7 @@ package demo_test
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"io"
 	"net"
 	"net/http"
@@ -33,6 +34,8 @@ func TestMain(m *testing.M) {
 		program.Main()
 	}
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // catch SIGHUP, so that child processes do not ignore it when the tests run under nohup
+	// Run all demos at once, because they mostly wait.
+	_ = flag.Set("test.parallel", "5")
 	os.Exit(testkit.RunTests(m))
 }
 
