@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"flag"
+	"log"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -11,8 +14,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"go.uber.org/goleak"
 
 	"github.com/waystation/waystation/internal/freeport"
 	"github.com/waystation/waystation/internal/testkit"
@@ -29,20 +30,28 @@ func TestMain(m *testing.M) {
 	if fleet.InNamespace() {
 		os.Exit(loadTest())
 	}
-	goleak.VerifyTestMain(m)
+	// Most tests mainly wait, so four run at once. Tests that need receipts within a second are not parallel.
+	_ = flag.Set("test.parallel", "4")
+	dir := testkit.Must(os.MkdirTemp("", "loadtest-"))
+	_ = os.Setenv("TMPDIR", dir) // a load test that misses a goal keeps its folder
+	races := testkit.WatchChildRaces(dir)
+	code := testkit.RunTests(m)
+	if err := errors.Join(races(), os.RemoveAll(dir)); err != nil {
+		log.Fatal(err)
+	}
+	os.Exit(code)
 }
 
-// loadtest runs the program in a temporary folder of its own.
+// loadtest runs the program.
 func loadtest(t *testing.T, args string) (code int, stdout, stderr string) {
 	t.Helper()
-	testkit.FailOnChildRaces(t)
-	t.Setenv("TMPDIR", t.TempDir())
 	var out, errs strings.Builder
 	code = run(t.Context(), strings.Fields(args), &out, &errs)
 	return code, out.String(), errs.String()
 }
 
 func TestUsage(t *testing.T) {
+	t.Parallel()
 	web := httptest.NewServer(http.NotFoundHandler())
 	defer web.Close()
 	nobody, err := freeport.Addr()
@@ -120,6 +129,7 @@ func skipClusterIfShort(t *testing.T) {
 
 const short = " --warmup 100ms --duration 1s --window 256 --json - "
 
+// This test is not parallel, because it publishes at full speed and profiles the process.
 func TestPublishAndReadBack(t *testing.T) {
 	profiles := filepath.Join(t.TempDir(), "new")
 	for ids, more := range map[string]string{"position": "", "id": " --rate 500 --profile " + profiles} {
@@ -187,6 +197,7 @@ func exists(path string) bool {
 // The load lasts until the node changes are complete, and a restart falls into the measured period.
 // On a slow machine the restart fills that whole period, so throughput is not checked.
 func TestStagesAreFinishedUnderLoad(t *testing.T) {
+	t.Parallel()
 	code, stdout, stderr := loadtest(t, short+"--rolling-restart --workload synthetic --repos 20 --rate 200")
 	if code != exitOK || !strings.Contains(stderr, "! restart node-1") {
 		t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
@@ -198,6 +209,7 @@ func TestStagesAreFinishedUnderLoad(t *testing.T) {
 }
 
 func TestResizeIsFinishedUnderLoad(t *testing.T) {
+	t.Parallel()
 	skipClusterIfShort(t)
 	code, stdout, stderr := loadtest(t, short+"--grow 1,2,1 --workload synthetic --repos 20 --rate 50")
 	if code != exitOK || !strings.Contains(stderr, "! shrink from 2 to 1 nodes") {
@@ -208,6 +220,7 @@ func TestResizeIsFinishedUnderLoad(t *testing.T) {
 // Real nodes behind proxies, which need no special rights, form a cluster and lose nothing when one
 // is cut off.
 func TestPartitionsThroughProxies(t *testing.T) {
+	t.Parallel()
 	skipClusterIfShort(t)
 	_, stderr := passes(t, "--duration 1500ms --nodes 3 --between proxies --workload synthetic --repos 20 --rate 20 --fault partition:every=1s,for=700ms")
 	for _, want := range []string{"with proxies between them", "! cut node-"} {

@@ -16,6 +16,7 @@ func TestTypeScriptClient(t *testing.T) { testClient(t, options.TypeScript) }
 
 // testClient sends and handles packets with a key and TLS, while the node is killed.
 func testClient(t *testing.T, c options.Client) {
+	t.Parallel()
 	_, err := driver.Install(t.Context(), c)
 	if errors.Is(err, clientenv.ErrMissing) {
 		t.Skip(err)

@@ -34,6 +34,7 @@ func scenario(t *testing.T, args string) *report.Scenario {
 }
 
 func TestWorkersDie(t *testing.T) {
+	t.Parallel()
 	s := scenario(t, "--scenario workers-die:every=1s --workers 4 --lease 1s --repos 50 --rate 100 --duration 2s --drain 2m")
 	if s.Figures["deaths"] < 1 || s.Figures["two_holders"] != 0 {
 		t.Errorf("got %v", s.Figures)
@@ -41,6 +42,7 @@ func TestWorkersDie(t *testing.T) {
 }
 
 func TestIsolation(t *testing.T) {
+	t.Parallel()
 	s := scenario(t, "--scenario isolation:every=400ms --repos 200 --rate 200 --duration 1s --drain 2m")
 	if len(s.Missed) == 0 && s.Figures["with_phases"] == 0 {
 		t.Errorf("got %v", s.Figures)
@@ -48,6 +50,7 @@ func TestIsolation(t *testing.T) {
 }
 
 func TestNamespaces(t *testing.T) {
+	t.Parallel()
 	s := scenario(t, "--scenario namespaces:count=20,idle=20ms --repos 50 --rate 50 --drain 2m")
 	if s.Figures["namespaces"] != 20 || s.Figures["restart_s"] <= 0 {
 		t.Errorf("got %v", s.Figures)
@@ -55,6 +58,7 @@ func TestNamespaces(t *testing.T) {
 }
 
 func TestTenants(t *testing.T) {
+	t.Parallel()
 	s := scenario(t, "--scenario tenants:every=1s,capacity=400,wrong-keys=0 --nodes 1 --repos 50 --rate 100 --duration 2s --drain 2m")
 	if s.Figures["limit_per_s"] != 100 || s.Figures["flood_groups"] < 4 {
 		t.Errorf("got %v", s.Figures)
@@ -62,6 +66,7 @@ func TestTenants(t *testing.T) {
 }
 
 func TestBacklog(t *testing.T) {
+	t.Parallel()
 	s := scenario(t, "--scenario backlog:depth=5,small=0.1 --repos 300 --drain 2m")
 	if s.Figures["large_packets"] != 1500 || s.Figures["small_packets"] != 150 || s.Figures["left"] != 0 || s.Figures["large_first_ms"] <= 0 {
 		t.Errorf("got %v", s.Figures)
@@ -71,6 +76,7 @@ func TestBacklog(t *testing.T) {
 // When a small node is overloaded, each refusal has a retry delay, and only the hot repositories
 // are refused.
 func TestOverload(t *testing.T) {
+	t.Parallel()
 	s := scenario(t, "--scenario burst:hot=8,memory=256 --repos 100 --rate 300 --duration 2s --burst 10x:at=500ms,for=700ms --drain 2m")
 	if _, told := s.Figures["hot_refused"]; !told || s.Figures["refused"] != 0 || s.Figures["hot_refused_without_delay"] != 0 || s.Figures["ack_burst_p99_ms"] <= 0 {
 		t.Errorf("got %v", s.Figures)
@@ -78,6 +84,7 @@ func TestOverload(t *testing.T) {
 }
 
 func TestWeekend(t *testing.T) {
+	t.Parallel()
 	skipClusterIfShort(t)
 	s := scenario(t, "--scenario weekend:backlog=2MB --repos 20 --rate 20 --drain 3m")
 	for _, step := range []string{"empty", "fill", "steady", "return", "lose", "replace", "work", "free"} {

@@ -10,6 +10,7 @@ import (
 
 // The first node leads some raft groups, so its loss causes elections.
 func TestSiteIsLost(t *testing.T) {
+	t.Parallel()
 	skipClusterIfShort(t)
 	stdout, stderr := passes(t, "--sites a,b,c --rtt 10ms --repos 12 --rate 100 --fault site:every=1s,for=500ms,by=kill,only=a,times=1")
 	var r report.Report

@@ -1,23 +1,23 @@
 package testkit
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
-	"testing"
 )
 
-// FailOnChildRaces fails the test if the race detector reports a race in a child process started after this
-// call. The child may be killed or its output discarded, so neither its exit code nor its output
-// would show the race. The test must not be parallel.
-func FailOnChildRaces(t testing.TB) {
-	t.Helper()
-	at := filepath.Join(t.TempDir(), "race")
-	t.Setenv("GORACE", "log_path="+at) // each process appends its id
-	t.Cleanup(func() {
+// WatchChildRaces makes child processes write the race detector's reports into dir. The returned function returns
+// those reports as an error. A child may be killed or its output discarded, so neither its exit code nor its output
+// would show a race. Call it in TestMain, because it sets an environment variable.
+func WatchChildRaces(dir string) (races func() error) {
+	at := filepath.Join(dir, "race")
+	err := os.Setenv("GORACE", "log_path="+at) // each process appends its id
+	return func() error {
 		found, _ := filepath.Glob(at + ".*") // fails only for a bad pattern
 		for _, f := range found {
-			text, err := os.ReadFile(f)
-			t.Errorf("the race detector found something in %s, %v:\n%s", filepath.Base(f), err, text)
+			err = errors.Join(err, fmt.Errorf("the race detector wrote %s:\n%s", filepath.Base(f), Must(os.ReadFile(f))))
 		}
-	})
+		return err
+	}
 }
