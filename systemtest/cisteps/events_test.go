@@ -17,6 +17,7 @@ const (
 )
 
 func TestEachEventSendsItsDiff(t *testing.T) {
+	t.Parallel()
 	forEachSystem(t, func(t *testing.T, system string, r runner) {
 		f, odd := r.forge, "refs/heads/"+oddBranch
 		first := f.commit("a.txt", "one\n")
@@ -94,6 +95,7 @@ func TestEachEventSendsItsDiff(t *testing.T) {
 
 // Because of a side branch, the first common commit that a shallow clone sees is older than the real merge base.
 func TestMergeBaseBehindAShortcut(t *testing.T) {
+	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	f, w := r.forge, r.relay.newWorker("review")
 	root, left := f.commit("a.txt", "one\n"), f.commit("a.txt", "two\n")
@@ -118,6 +120,7 @@ func TestMergeBaseBehindAShortcut(t *testing.T) {
 }
 
 func TestRepositoryCannotHideAChange(t *testing.T) {
+	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	f, w := r.forge, r.relay.newWorker("review")
 	f.commit(".gitattributes", "*.txt -diff\n")
@@ -133,6 +136,7 @@ func TestRepositoryCannotHideAChange(t *testing.T) {
 }
 
 func TestLargeDiffIsLeftOut(t *testing.T) {
+	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	w := r.relay.newWorker("review")
 	first := r.forge.commit("a.txt", "one\n")
@@ -148,6 +152,7 @@ func TestLargeDiffIsLeftOut(t *testing.T) {
 }
 
 func TestLongSubjectIsCut(t *testing.T) {
+	t.Parallel()
 	r := runner{gitlab, newRelay(t), newForge(t)}
 	w := r.relay.newWorker("review")
 	git(t, r.forge.dir, "--help "+strings.Repeat("é", 50_000), "commit", "--quiet", "--allow-empty", "--file=-")

@@ -166,7 +166,10 @@ type runner struct {
 // forEachSystem runs a test with a new relay and a new repository for each system.
 func forEachSystem(t *testing.T, test func(t *testing.T, name string, r runner)) {
 	for name, s := range systems {
-		t.Run(name, func(t *testing.T) { test(t, name, runner{s, newRelay(t), newForge(t)}) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, name, runner{s, newRelay(t), newForge(t)})
+		})
 	}
 }
 

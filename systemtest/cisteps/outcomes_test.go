@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/waystation/waystation/internal/shell"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/searchpath"
 )
@@ -25,6 +26,7 @@ func (r runner) nextPush(inputs map[string]string) job {
 }
 
 func TestRepeatedJobGetsTheVerdict(t *testing.T) {
+	t.Parallel()
 	forEachSystem(t, func(t *testing.T, _ string, r runner) {
 		w := r.relay.newWorker("review")
 		good := r.nextPush(nil)
@@ -41,6 +43,7 @@ func TestRepeatedJobGetsTheVerdict(t *testing.T) {
 }
 
 func TestChildPipelineGetsItsParentsVerdict(t *testing.T) {
+	t.Parallel()
 	parent := runner{gitlab, newRelay(t), newForge(t)}
 	f, child := parent.forge, runner{gitlabChild, parent.relay, parent.forge}
 	parent.relay.newWorker("review").does("exit 65")
@@ -54,6 +57,7 @@ func TestChildPipelineGetsItsParentsVerdict(t *testing.T) {
 	}
 }
 
+// This test is not parallel, because its first job has only two seconds to send the packet.
 func TestJobWithoutAVerdictRunsAgain(t *testing.T) {
 	r := runner{gitlab, newRelay(t), newForge(t)}
 	j := r.nextPush(map[string]string{"wait": "2s"})
@@ -73,6 +77,7 @@ func TestJobWithoutAVerdictRunsAgain(t *testing.T) {
 }
 
 func TestGroupsShareAPacketButNotItsVerdict(t *testing.T) {
+	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	r.relay.run("group create lint")
 	review, lint := r.relay.newWorker("review"), r.relay.newWorker("lint")
@@ -94,6 +99,7 @@ func TestGroupsShareAPacketButNotItsVerdict(t *testing.T) {
 }
 
 func TestNewerPushSupersedesAndCancelLeavesThePacket(t *testing.T) {
+	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	r.relay.run("group set review --newest-by meta:ref")
 	older := runner{gitlab, r.relay, r.forge}.start(t, r.nextPush(nil))
@@ -111,6 +117,7 @@ func TestNewerPushSupersedesAndCancelLeavesThePacket(t *testing.T) {
 }
 
 func TestWrongSettingsSayWhatToDo(t *testing.T) {
+	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	good := r.nextPush(nil)
 	fork := event{name: "pull_request", ref: mainRef, commit: good.commit, target: good.before, fork: true}
@@ -138,6 +145,7 @@ func TestWrongSettingsSayWhatToDo(t *testing.T) {
 	}
 }
 
+// This test is not parallel, because it stops the shared cluster.
 func TestVerdictOutlastsAnOutage(t *testing.T) {
 	r := runner{github, newRelay(t), newForge(t)}
 	w, j := r.relay.newWorker("review"), r.nextPush(nil)
@@ -152,16 +160,29 @@ func TestVerdictOutlastsAnOutage(t *testing.T) {
 	testkit.Equal(t, "runs", w.runs(), 2)
 }
 
+// cachedGo returns a folder with a go command that uses this test's build cache and GOFLAGS. The command drops
+// the argument -trimpath, which would make it compile Go's runtime again.
+func cachedGo(t *testing.T) string {
+	dir := t.TempDir()
+	cache := strings.TrimSpace(string(testkit.Must(exec.CommandContext(t.Context(), "go", "env", "GOCACHE").Output())))
+	script := fmt.Sprintf(`#!/bin/sh
+for arg; do shift; [ "$arg" = -trimpath ] || set -- "$@" "$arg"; done
+exec env GOCACHE=%s GOFLAGS=%s GOPROXY=off %s "$@"
+`, shell.Quote(cache), shell.Quote(os.Getenv("GOFLAGS")), shell.Quote(testkit.Must(exec.LookPath("go"))))
+	testkit.NoError(t, os.WriteFile(filepath.Join(dir, "go"), []byte(script), 0o700))
+	return dir
+}
+
 // The test builds a small wrapper that starts the real program, because the real program would take minutes to build.
 func TestProgramIsBuiltIfItIsMissing(t *testing.T) {
-	cache := strings.TrimSpace(string(testkit.Must(exec.CommandContext(t.Context(), "go", "env", "GOCACHE").Output())))
+	t.Parallel()
 	r, source := runner{github, newRelay(t), newForge(t)}, newForge(t)
 	r.relay.newWorker("review")
 	testkit.NoError(t, os.CopyFS(filepath.Join(source.dir, "deploy/ci"), os.DirFS(steps)))
 	source.commit("go.mod", "module github.com/waystation/waystation\n")
 	source.commit("main.go", fmt.Sprintf(`package main; import ("os"; "syscall"); func main() { syscall.Exec(%q, os.Args, os.Environ()) }`, r.relay.path("bin/waystation")))
 	source.git("tag", "v1")
-	variables := map[string]string{"PATH": testkit.Must(searchpath.Without("waystation", t.TempDir())), "GOCACHE": cache, "GOPROXY": "off", "GITHUB_ACTION_PATH": source.dir + "/deploy/ci"}
+	variables := map[string]string{"PATH": cachedGo(t) + ":" + testkit.Must(searchpath.Without("waystation", t.TempDir())), "GITHUB_ACTION_PATH": source.dir + "/deploy/ci"}
 	j := r.nextPush(nil)
 	j.variables = variables
 	r.start(t, j).ends(0, "passed", "building")
@@ -177,6 +198,7 @@ func TestProgramIsBuiltIfItIsMissing(t *testing.T) {
 }
 
 func TestTruncatedOutputStillPasses(t *testing.T) {
+	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}
 	r.relay.newWorker("review").does("seq 200000")
 	r.start(t, job{event: push(mainRef, zeros, r.forge.commit("a.txt", "one\n"))}).ends(0, "passed")

@@ -5,6 +5,7 @@ package cisteps
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "waystation" {
 		program.Main()
 	}
+	_ = flag.Set("test.parallel", "4") // raise the default, because jobs often wait for the cluster
 	dir := testkit.Must(os.MkdirTemp("", "waystation-cisteps-"))
 	cluster = testkit.Must(production.Start(context.Background(), dir, "--partitions", "1"))
 	os.Exit(testkit.RunTests(m, cluster.Stop, func() { os.RemoveAll(dir) }))
