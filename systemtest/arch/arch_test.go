@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -132,9 +133,20 @@ type sourceFile struct {
 	fset *token.FileSet
 }
 
-// sources parses every Go file of the module that is not a test.
+// sources returns every Go file of the module that is not a test.
 func sources(t *testing.T) []sourceFile {
 	t.Helper()
+	out, err := parseSources()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(out) < 50 {
+		t.Fatalf("only %d files found: is this the module?", len(out))
+	}
+	return out
+}
+
+var parseSources = sync.OnceValues(func() ([]sourceFile, error) {
 	root := filepath.Join("..", "..")
 	var out []sourceFile
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -165,14 +177,8 @@ func sources(t *testing.T) []sourceFile {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(out) < 50 {
-		t.Fatalf("only %d files found: is this the module?", len(out))
-	}
-	return out
-}
+	return out, err
+})
 
 // isModule reports whether a folder is the root of a module.
 func isModule(dir string) bool {

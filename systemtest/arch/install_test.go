@@ -21,6 +21,7 @@ func TestNoProgramHasADefaultProfile(t *testing.T) {
 
 // A dependency with C files can add a minute to the first build. internal/pebblezstd shows how to avoid one.
 func TestNoDependencyHasCFiles(t *testing.T) {
+	t.Parallel()
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-test", "-f", "{{if and .CFiles (not .Standard)}}{{.ImportPath}}{{end}}", module+"/...")
 	list.Env = append(list.Environ(), "CGO_ENABLED=1")
 	if packages, err := list.Output(); err != nil || len(packages) > 0 {
@@ -31,6 +32,7 @@ func TestNoDependencyHasCFiles(t *testing.T) {
 // The compiler compiles a generic type again in each package that can reach it, even through unexported fields.
 // These libraries cost seconds each time, so only the packages that import them may reach their types.
 func TestLargeGenericTypesAreCompiledOnce(t *testing.T) {
+	t.Parallel()
 	server := compiled(t, "node/internal/server")
 	for library, owner := range map[string]string{
 		"github.com/cockroachdb/pebble/v2/internal/manifest.": "storage",

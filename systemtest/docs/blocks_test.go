@@ -50,7 +50,7 @@ func checkFlags(t *testing.T, place, args, usage string) {
 }
 
 // checkCommands checks each `make` command and each load test command in a shell snippet.
-func checkCommands(t *testing.T, place, text string) {
+func checkCommands(t *testing.T, makefiles, place, text string) {
 	t.Helper()
 	const arguments = "( [^|&;#)`\n]*)"
 	text = strings.ReplaceAll(text, "\\\n", " ")
@@ -60,20 +60,23 @@ func checkCommands(t *testing.T, place, text string) {
 		checkFlags(t, place, args, usage.String())
 	}
 	for _, target := range matches(`(?m)(?:^|&& |=\S+ )make ([a-z-]+)`, text) {
-		defines := func(file string) bool { return strings.Contains(read(t, file), "\n"+target+":") }
-		if !slices.ContainsFunc(glob(t, "Makefile", "*.mk", "*/*.mk", "*/*/*.mk"), defines) {
+		if !strings.Contains(makefiles, "\n"+target+":") {
 			t.Errorf("%s: there is no make target %s", place, target)
 		}
 	}
 }
 
 func TestLoadTestFlagsAndMakeTargetsExist(t *testing.T) {
+	var makefiles strings.Builder
+	for _, file := range glob(t, "Makefile", "*.mk", "*/*.mk", "*/*/*.mk") {
+		makefiles.WriteString(read(t, file))
+	}
 	for _, p := range pages(t) {
 		for _, b := range p.blocks {
-			checkCommands(t, b.place, b.text)
+			checkCommands(t, makefiles.String(), b.place, b.text)
 		}
 		for _, span := range commandSpans(p) {
-			checkCommands(t, p.path, span)
+			checkCommands(t, makefiles.String(), p.path, span)
 		}
 	}
 }
@@ -111,7 +114,7 @@ func testNames(t *testing.T, packages []string, prefix string) (names []string) 
 			patterns = append(patterns, dir+"/*/*_test.go", dir+"/*/*/*_test.go")
 		}
 		for _, file := range glob(t, patterns...) {
-			names = append(names, matches(`(?m)^func (`+prefix+`\w*)\(`, read(t, file))...)
+			names = append(names, matches(`\nfunc (`+prefix+`\w*)\(`, read(t, file))...)
 		}
 	}
 	return names

@@ -12,10 +12,22 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
+var punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
+
+// linesWith returns the lines that contain a text. It is much faster than a regular expression without a literal prefix.
+func linesWith(part, text string) string {
+	var found strings.Builder
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, part) {
+			found.WriteString(line)
+		}
+	}
+	return found.String()
+}
+
 // anchors returns the names that GitHub gives to a page's headings.
 func anchors(p page) (names []string) {
-	punctuation := regexp.MustCompile(`[^\pL\pN _-]`)
-	for _, heading := range matches(`(?m)^#+ (.*)$`, p.prose) {
+	for _, heading := range matches(`(?m)^#+ (.*)$`, linesWith("# ", p.prose)) {
 		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading), ""), " ", "-"))
 	}
 	return names
@@ -85,7 +97,7 @@ func TestPagesThatTheTreeNamesExist(t *testing.T) {
 		if err != nil || !entry.Type().IsRegular() || path.Ext(name) == ".md" {
 			return err
 		}
-		for _, m := range mention.FindAllStringSubmatch(read(t, name), -1) {
+		for _, m := range mention.FindAllStringSubmatch(linesWith("docs/", read(t, name)), -1) {
 			if _, err := os.Stat(path.Join(root, m[1])); err != nil {
 				t.Errorf("%s names %s: no such file", name, m[0])
 			} else if m[2] != "" && !slices.Contains(anchors(readPage(t, m[1])), m[2]) {

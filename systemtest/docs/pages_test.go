@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/waystation/waystation/internal/testkit"
@@ -94,9 +95,17 @@ func readPage(t *testing.T, path string) page {
 	return p
 }
 
+// compiled caches regular expressions by their pattern, because the tests apply some to thousands of texts.
+var compiled sync.Map
+
 // matches returns the first group of each match.
 func matches(pattern, text string) (found []string) {
-	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+	re, ok := compiled.Load(pattern)
+	if !ok {
+		re = regexp.MustCompile(pattern)
+		compiled.Store(pattern, re)
+	}
+	for _, m := range re.(*regexp.Regexp).FindAllStringSubmatch(text, -1) {
 		found = append(found, m[1])
 	}
 	return found
