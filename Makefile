@@ -49,12 +49,14 @@ race: ## Test the concurrent packages with the race detector; PART=CORE, CLIENT 
 	go test -race -vet=off -parallel 3 -short -timeout 15m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -v /actors/repository)
 
 .PHONY: long-tests
-long-tests: ## Run the crash and random tests of storage and the mover with more seeds than go test does
+long-tests: ## Run the crash and random tests of storage, the mover, delivery and the simulator with more seeds than go test does
 	go test ./storage -long -crash.seeds 24
 	go test ./storage/raftlog -long
 	go test ./storage/memstore -crash.seeds 24
 	go test ./storage/faultfs -seeds 20
 	go test ./cluster/mover -histories 60
+	go test ./actors/delivery -long -run '^(TestLimitIsExactAndUsed|TestPromisesToWorkers|TestDeliveryWalk)$$'
+	go test ./systemtest/sim -long -run '^(TestSeeds|TestFlips|TestRestores)$$'
 
 model: ## Check the replicated core against its model; SEEDS=200, FIRST=0 is the first seed
 	go test ./actors/repository -count=1 -run 'AgainstModel$$|^TestMixedEntries$$|^TestPendingMarksLookComplete$$' -timeout 6h -model.seeds $(or $(SEEDS),200) -model.first $(or $(FIRST),0)

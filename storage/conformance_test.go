@@ -92,5 +92,6 @@ func smallState(fs storage.FS) storage.StateConfig {
 }
 
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	storagetest.Run(t, func(t *testing.T) storagetest.Disk { return newCrashDisk(t) })
 }

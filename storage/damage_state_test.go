@@ -217,6 +217,7 @@ func TestDamageOfAll(t *testing.T) {
 // small files), then opens, reads and compacts the state. Each read must be correct or report
 // damage.
 func TestFlippedBitsEverywhere(t *testing.T) {
+	t.Parallel()
 	const records = 300
 	base := writtenState(t, records)
 	files, err := base.List("log")

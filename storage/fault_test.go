@@ -94,6 +94,7 @@ func (r *faultRun) ended(fault, closed error) {
 }
 
 func TestLogEveryWriteFails(t *testing.T) {
+	t.Parallel()
 	eachFault(t, func(r *faultRun) {
 		c := smallLog(r.fs())
 		c.SegmentBytes, c.Fatal = 64<<10, r.fatal
@@ -150,6 +151,7 @@ func wantLogAfterRestart(r *faultRun, acked uint64) {
 }
 
 func TestStateEveryWriteFails(t *testing.T) {
+	t.Parallel()
 	eachFault(t, func(r *faultRun) {
 		c := smallState(r.fs())
 		c.MemTableBytes, c.Fatal = 64<<10, r.fatal

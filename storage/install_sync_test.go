@@ -80,6 +80,7 @@ func recoverInstall(t *testing.T, m crashPoint, n storagetest.Installer) {
 // TestInstallEveryWriteFails fails each write, sync and rename of an install in turn, cuts the
 // power, and restarts. Fatal must have been called, and log and state must be consistent.
 func TestInstallEveryWriteFails(t *testing.T) {
+	t.Parallel()
 	eachFault(t, func(r *faultRun) {
 		lc, sc := smallLog(r.fs()), smallState(r.fs())
 		lc.Fatal, sc.Fatal = r.fatal, r.fatal

@@ -38,6 +38,7 @@ func (d *lossyDisk) Crash(seed uint64) {
 }
 
 func TestLossyConformance(t *testing.T) {
+	t.Parallel()
 	seed := uint64(0)
 	storagetest.Run(t, func(t *testing.T) storagetest.Disk {
 		d := &lossyDisk{crashDisk: crashDisk{t: t}, below: vfs.NewCrashableMem()}

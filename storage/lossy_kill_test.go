@@ -13,6 +13,7 @@ import (
 
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/internal/disktest"
 	"github.com/waystation/waystation/storage/raftlog"
 )
 
@@ -27,7 +28,7 @@ func TestLossyKill(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	acked := uint64(0)
-	for round := range uint64(8) {
+	for round := range disktest.Rounds[uint64](12) {
 		acked = workUntilKilled(t, round, acked+1+newRNG(round, 13).Uint64N(60))
 		startAgain(t, crashPoint{what: fmt.Sprintf("kill %d", round), disk: vfs.Default, acked: acked})
 	}

@@ -89,6 +89,7 @@ func TestRangeStreamTruncated(t *testing.T) {
 }
 
 func TestRangeStreamDamaged(t *testing.T) {
+	t.Parallel()
 	stream := rangeStream(t, 40)
 	for at := 0; at < len(stream); at++ {
 		if at > 60 && at < len(stream)-60 && at%disktest.FlipStep(997) != 0 {

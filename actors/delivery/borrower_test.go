@@ -108,7 +108,7 @@ func TestLimitIsExactAndUsed(t *testing.T) {
 		{"spread", 50, time.Minute, 10, 40},
 		{"fewer than partitions", 3, time.Minute, 20, 40},
 		{"a second, one repository", 200, time.Second, 10, 1},
-		{"a second, spread", 50_000, time.Second, 3, 500},
+		{"a second, spread", sized(10_000, 50_000), time.Second, 3, 500},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withLimits(t, 5*time.Millisecond, func(g *repository.GroupConfig) {

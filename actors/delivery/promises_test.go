@@ -45,11 +45,7 @@ type checkedWorker struct {
 }
 
 func TestPromisesToWorkers(t *testing.T) {
-	seeds := 12
-	if testing.Short() {
-		seeds = 4
-	}
-	for seed := range uint64(seeds) {
+	for seed := range uint64(sized(4, 12)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			actorstest.Bubble(t, func(t *testing.T) { newPromiseChecker(t, seed).run(700) })
 		})

@@ -29,7 +29,7 @@ func TestDeliveryWalk(t *testing.T) {
 			c.Variant.MatchName, c.Variant.MatchValue = "tag", "0"
 		},
 	} {
-		for seed := range uint64(6) {
+		for seed := range uint64(sized(4, 6)) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				actorstest.Bubble(t, func(t *testing.T) {
 					x := &randomWalk{rng: rand.New(rand.NewPCG(seed, uint64(len(name)))), varied: name == "variant", askers: seed > 1}

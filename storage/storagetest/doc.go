@@ -30,15 +30,15 @@ func Run(t *testing.T, fresh func(t *testing.T) Disk) {
 	t.Run("State", func(t *testing.T) { runState(t, fresh) })
 	t.Run("Stage", func(t *testing.T) { runStage(t, fresh) })
 	t.Run("InstallCrash", func(t *testing.T) { runInstallCrash(t, fresh) })
-	t.Run("LogCrash", func(t *testing.T) { eachSeed(t, fresh, 1, testLogCrash) })
-	t.Run("StateCrash", func(t *testing.T) { eachSeed(t, fresh, 2, testStateCrash) })
-	t.Run("StateFamilies", func(t *testing.T) { eachSeed(t, fresh, 4, testStateFamilies) })
-	t.Run("Discipline", func(t *testing.T) { eachSeed(t, fresh, 3, testDiscipline) })
+	t.Run("LogCrash", func(t *testing.T) { eachSeed(t, fresh, 1, crashSeeds(8), testLogCrash) })
+	t.Run("StateCrash", func(t *testing.T) { eachSeed(t, fresh, 2, crashSeeds(3), testStateCrash) })
+	t.Run("StateFamilies", func(t *testing.T) { eachSeed(t, fresh, 4, crashSeeds(3), testStateFamilies) })
+	t.Run("Discipline", func(t *testing.T) { eachSeed(t, fresh, 3, crashSeeds(3), testDiscipline) })
 }
 
 // eachSeed runs a crash test on an empty disk for each seed. The stream argument selects a separate random sequence for each test.
-func eachSeed(t *testing.T, fresh func(t *testing.T) Disk, stream uint64, test func(*testing.T, Disk, *rand.Rand)) {
-	for seed := range crashSeeds() {
+func eachSeed(t *testing.T, fresh func(t *testing.T) Disk, stream, seeds uint64, test func(*testing.T, Disk, *rand.Rand)) {
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, fresh(t), rand.New(rand.NewPCG(seed, stream))) })
 	}
 }

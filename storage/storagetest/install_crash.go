@@ -15,7 +15,7 @@ import (
 func runInstallCrash(t *testing.T, fresh func(t *testing.T) Disk) {
 	for last := range InstallSteps() + 1 {
 		t.Run(fmt.Sprintf("before step %d", last), func(t *testing.T) {
-			for seed := range max(crashSeeds()/2, 2) {
+			for seed := range max(crashSeeds(8)/2, 2) {
 				d := fresh(t)
 				n := NewInstaller(openLog(t, d), openState(t, d))
 				testkit.NoError(t, n.Prepare())

@@ -1,6 +1,7 @@
 package storagetest
 
 import (
+	"cmp"
 	"encoding/binary"
 	"flag"
 	"math/rand/v2"
@@ -14,15 +15,15 @@ import (
 
 const crashGroups = 3
 
-var seedsFlag = flag.Uint64("crash.seeds", 8, "the number of seeds for each crash test of the conformance suite")
+var seedsFlag = flag.Uint64("crash.seeds", 0, "the number of seeds for each crash test of the conformance suite; 0 means each test's default")
 
-// crashSeeds returns the number of seeds for each crash test. Race runs use -short and need only a
+// crashSeeds returns the number of seeds for a crash test. Race runs use -short and need only a
 // few, because all seeds have the same concurrency.
-func crashSeeds() uint64 {
+func crashSeeds(byDefault uint64) uint64 {
 	if testing.Short() {
 		return 2
 	}
-	return *seedsFlag
+	return cmp.Or(*seedsFlag, byDefault)
 }
 
 // logModel is the expected content of a log. Copy it before changing it.

@@ -112,14 +112,11 @@ func (g *raftGroup) checkStepError(err error) {
 	}
 }
 
-// restoreSeeds is the number of seeds that TestRestores runs.
-const restoreSeeds = 24
-
 // TestRestores checks that a node that restarts on an old copy of its data folder loses no
 // acknowledged data, and that no intact node is mistaken for a restored one.
 func TestRestores(t *testing.T) {
 	found := 0
-	for seed := uint64(1); seed <= restoreSeeds; seed++ {
+	for seed := uint64(1); seed <= fixedSeeds(24); seed++ {
 		s := newSettings(seed)
 		s.Restores = 1
 		h := run(t, s, *eventFlag)

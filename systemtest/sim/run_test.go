@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"testing"
 	"testing/cryptotest"
 
@@ -23,10 +24,14 @@ var (
 	managedFlag  = flag.Bool("managed", false, "use the features of level 8 in every seed, instead of every other")
 	costlyFlag   = flag.Bool("costly", false, "use the features of level 11 in every seed, instead of one in six")
 	zoneFlag     = flag.Bool("zones", false, "put the nodes into zones, with delays, lost zones, preferences and drains")
+	longFlag     = flag.Bool("long", false, "run four times as many fixed seeds")
 	eventFlag    = flag.Int("events", 8000, "number of random events per run")
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is small, so by default the collector runs very often
+	goleak.VerifyTestMain(m)
+}
 
 // runHistory is the record of one run.
 type runHistory struct {
@@ -88,9 +93,13 @@ func rerun(t *testing.T, s settings, ops []op, heal bool) runHistory {
 	return h
 }
 
-// fixedSeeds is the number of seeds that TestSeeds runs by default. `make sim` and `make sim-time`
-// run new seeds.
-const fixedSeeds = 40
+// fixedSeeds returns how many seeds a test runs: all with -long, and otherwise a quarter. `make sim` runs other seeds.
+func fixedSeeds(all uint64) uint64 {
+	if *longFlag {
+		return all
+	}
+	return all / 4
+}
 
 func TestSeeds(t *testing.T) {
 	switch {
@@ -101,20 +110,17 @@ func TestSeeds(t *testing.T) {
 	case *seedsFlag > 0 || *timeFlag > 0:
 		runSeedsInParallel(t)
 	default:
-		for seed := uint64(1); seed <= fixedSeeds; seed++ {
+		for seed := uint64(1); seed <= fixedSeeds(40); seed++ {
 			report(t, run(t, seedSettings(seed), *eventFlag))
 		}
 	}
 }
 
-// flipSeeds is the number of seeds that TestFlips runs. `make sim FLIPS=1` runs other seeds.
-const flipSeeds = 16
-
 // TestFlips checks that a corrupt record is detected and never served, and that its replica is
 // replaced.
 func TestFlips(t *testing.T) {
 	met := 0
-	for seed := uint64(1); seed <= flipSeeds; seed++ {
+	for seed := uint64(1); seed <= fixedSeeds(16); seed++ {
 		s := newSettings(seed)
 		s.Flips = 1
 		h := run(t, s, *eventFlag)
