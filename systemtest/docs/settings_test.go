@@ -99,6 +99,7 @@ func TestRangesOfRequests(t *testing.T) {
 	requests := map[string][][2]string{
 		"max":            {{"POST /v1/groups/g/pull", `{"max":$N}`}},
 		"wait_ms":        {{"POST /v1/groups/other/pull", `{"wait_ms":$N}`}},
+		"read: wait_ms":  {{"GET /v1/repos/r/packets?wait_ms=$N"}},
 		"lease_ms":       {{"POST /v1/groups/g/pull", `{"lease_ms":$N}`}},
 		"retry_after_ms": {{"POST /v1/groups/g/settle", `{"settlements":[` + settlement + `]}`}},
 		"time_to_live":   {{"POST /v1/repos/s/packets", `{"text":"x","time_to_live":"$Nms"}`}},
@@ -107,6 +108,9 @@ func TestRangesOfRequests(t *testing.T) {
 	}
 	for _, row := range table(t, rangesPage, "| what | default | at most |") {
 		field, limit := spans(row[0])[0], row[2]
+		if strings.HasPrefix(row[0], "read ") {
+			field = "read: " + field
+		}
 		switch field {
 		case "deliver_after":
 			limit = "167h59m59.999s" // less than the retention
