@@ -31,13 +31,17 @@ function node(args, variables = {}) {
   return spawnSync(execPath, args, { cwd: root, stdio: "inherit", env: { ...env, ...variables } }).status ?? 1;
 }
 
-// The browser's tests run in one process, so that they share Chromium and a cluster.
-const together = files.filter((path) => sets.browser.includes(path));
-const entries = files.filter((path) => !together.includes(path));
-if (together.length > 0) {
-  const entry = join(out, "browser.ts");
-  mkdirSync(out, { recursive: true });
-  writeFileSync(entry, together.map((path) => `import ${JSON.stringify(join(root, path))};\n`).join(""));
+// The browser's test files are dealt out to processes that run side by side, each with one Chromium and one cluster.
+// The unit tests share one process.
+const processes = 2;
+const chosen = (set) => files.filter((path) => set.includes(path)).sort();
+const shares = Array.from({ length: processes }, (_, n) => chosen(sets.browser).filter((_, i) => i % processes === n));
+const bundles = [...shares, chosen(sets.unit)].filter((paths) => paths.length > 0);
+const entries = files.filter((path) => !bundles.flat().includes(path));
+mkdirSync(out, { recursive: true });
+for (const [n, paths] of bundles.entries()) {
+  const entry = join(out, `tests-${n}.ts`);
+  writeFileSync(entry, paths.map((path) => `import ${JSON.stringify(join(root, path))};\n`).join(""));
   entries.push(relative(root, entry));
 }
 
@@ -59,6 +63,6 @@ const fresh = env.CONSOLE_DEV === "1" ? { CONSOLE_DIST: join(out, "dist") } : {}
 const compiled = entries.map((path) => join(out, path.replace(/\.ts$/, ".js")));
 const status =
   (fresh.CONSOLE_DIST && node(["scripts/build.js", fresh.CONSOLE_DIST])) ||
-  node(["--enable-source-maps", "--test", "--test-concurrency=1", "--test-reporter=spec", ...flags, ...compiled], fresh);
+  node(["--enable-source-maps", "--test", `--test-concurrency=${processes}`, "--test-reporter=spec", ...flags, ...compiled], fresh);
 rmSync(out, { recursive: true, force: true });
 exit(status);

@@ -14,6 +14,7 @@ import {
   hostile,
   open,
   see,
+  setHidden,
   shownCommand,
   production,
   revive,
@@ -74,13 +75,8 @@ test("the lane shows each state, and a packet its metadata, errors, output and r
     });
   await write(0, `${text}\n`);
   await see(viewer(page, "Live output"), textShown);
-  const hide = (hidden: boolean) =>
-    page.evaluate((value) => {
-      Object.defineProperty(document, "hidden", { value, configurable: true });
-      document.dispatchEvent(new Event("visibilitychange"));
-    }, hidden);
-  await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().includes("/output")), hide(true)]);
-  await Promise.all([page.waitForResponse("**/output?*"), hide(false)]);
+  await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().includes("/output")), setHidden(page, true)]);
+  await Promise.all([page.waitForResponse("**/output?*"), setHidden(page, false)]);
   await node.kill();
   await see(page, "has not answered");
   await revive(node);

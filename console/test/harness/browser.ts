@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { after, type TestContext } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import axe from "axe-core";
+import type axe from "axe-core";
 import { chromium, type Browser, type BrowserContextOptions, type Locator, type Page } from "playwright-core";
 import type { TestNode } from "./node";
 import { startProxy } from "./proxy";
@@ -16,6 +16,8 @@ const phone = { width: 390, height: 844 };
 const disabledFeatures = [
   // Disable the address bar's popups, because Chromium spends a second of CPU time on them for each profile.
   "WebUIOmniboxPopup,WebUIOmniboxAimPopup",
+  // Start no renderer process in advance, and keep a tab's frame when it reloads.
+  "SpareRendererForSitePerProcess,RenderDocument",
   // This list overrides Playwright's list, so it must also disable the features that send requests or disturb tests.
   "AimEnabled,MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PreconnectToSearch,HttpsUpgrades,HttpsFirstBalancedModeAutoEnable",
   "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,LensOverlay,PaintHolding,ThirdPartyStoragePartitioning",
@@ -52,9 +54,35 @@ interface OpenOptions extends BrowserContextOptions {
   prepare?: (page: Page) => Promise<unknown>;
 }
 
+/** Tabs that earlier tests have left, and the key that each is signed in with. A reload costs far less CPU time than a new profile. */
+const idleTabs: { page: Page; key: string }[] = [];
+
+async function newTab(settings: BrowserContextOptions): Promise<Page> {
+  const defaults = { viewport: desktop, ignoreHTTPSErrors: true, reducedMotion: "reduce" } as const;
+  const context = await (await (browser ??= launch())).newContext({ ...defaults, ...settings });
+  context.setDefaultTimeout(patienceMs);
+  return context.newPage();
+}
+
+async function keepTab(page: Page, key: string): Promise<void> {
+  await setHidden(page, true); // stops the polls
+  for (const event of ["pageerror", "request", "dialog"]) page.removeAllListeners(event);
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  idleTabs.push({ page, key });
+}
+
+/** Fakes a hidden or a shown tab, because a headless browser never hides one. */
+export function setHidden(page: Page, hidden: boolean): Promise<void> {
+  return page.evaluate((value) => {
+    Object.defineProperty(document, "hidden", { value, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  }, hidden);
+}
+
 /**
- * Opens a link such as "#/groups" in a new browser profile. The test fails at its end if the page has logged an error,
+ * Loads the console at a link such as "#/groups". The test fails at its end if the page has logged an error,
  * broken the content security policy, opened an alert, or asked another origin for something.
+ * Tests on the shared cluster take over each other's tabs. Any option other than a key gets a new browser profile.
  */
 export async function open(
   t: TestContext,
@@ -64,31 +92,45 @@ export async function open(
 ): Promise<Page> {
   const { key = node.key, base: given, prepare, ...settings } = options;
 
-  const context = await (await (browser ??= launch())).newContext({ viewport: desktop, ignoreHTTPSErrors: true, ...settings });
-  context.setDefaultTimeout(patienceMs);
-  const page = await context.newPage();
+  const reusable = node.shared && key && !process.env.CONSOLE_DIST && Object.keys(options).every((name) => name === "key");
+  const used = reusable ? idleTabs.pop() : undefined;
+  const page = used?.page ?? (await newTab(settings));
   // Ignore load errors during cleanup, because the proxy stops before the page closes.
   t.after(() => void page.removeAllListeners("console"));
   const base = given ?? (process.env.CONSOLE_DIST ? await startProxy(t, node) : `${node.address}/`);
   const problems = watch(page, base);
   t.after(async () => {
-    await context.close();
+    await (reusable ? keepTab(page, key) : page.context().close());
     // Also print the problems, because the assertion below is not reported if the test has already failed.
     for (const problem of problems) t.diagnostic(problem);
     assert.deepEqual(problems, []);
   });
   await prepare?.(page);
   namespaces.set(page, node.namespace);
-  await page.goto(base + inNamespace(page, link));
-  if (key) {
-    if (await page.locator(".account, input[type=password]").evaluate((found) => found.matches(".account"))) {
-      await button(page, "Sign in").click();
-    }
-    await page.getByLabel("Key", { exact: true }).fill(key);
-    await page.keyboard.press("Enter");
-    await button(page, "Sign out").waitFor();
+  const url = base + inNamespace(page, link);
+  if (used) {
+    if (used.key !== key) await page.context().clearCookies();
+    // goto() would keep the console's state, because only the fragment differs.
+    await page.evaluate((next) => {
+      history.replaceState(null, "", next);
+      // A late answer must not make the old page change the link again.
+      history.replaceState = history.pushState = () => undefined;
+    }, url);
+    await page.reload();
+  } else {
+    await page.goto(url);
   }
+  if (key && key !== used?.key) await signIn(page, key);
+  if (key) await button(page, "Sign out").waitFor();
   return page;
+}
+
+async function signIn(page: Page, key: string): Promise<void> {
+  if (await page.locator(".account, input[type=password]").evaluate((found) => found.matches(".account"))) {
+    await button(page, "Sign in").click();
+  }
+  await page.getByLabel("Key", { exact: true }).fill(key);
+  await page.keyboard.press("Enter");
 }
 
 function watch(page: Page, base: string): string[] {
@@ -163,7 +205,7 @@ export async function eventually<T>(check: () => T | Promise<T>): Promise<T> {
 
 /** Fails if axe-core finds a serious problem in the light or dark theme, or if the page overflows a phone's screen. Takes 1 to 2 s. */
 export async function assertAccessible(page: Page): Promise<void> {
-  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(readFileSync("node_modules/axe-core/axe.min.js", "utf8"));
   const findings = (options: axe.RunOptions) =>
     page.evaluate(async (given) => {
       const { violations } = await (window as unknown as { axe: typeof axe }).axe.run({

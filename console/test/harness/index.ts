@@ -1,4 +1,4 @@
-export { assertAccessible, button, dialogOf, eventually, go, open, row, see, shoot, shownCommand } from "./browser";
+export { assertAccessible, button, dialogOf, eventually, go, open, row, see, setHidden, shoot, shownCommand } from "./browser";
 export * as hostile from "./hostile";
 export { startCluster, startNode, type TestNode } from "./node";
 export { certificate, listen, startProxy } from "./proxy";

@@ -16,6 +16,9 @@ const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !n
 
 const certs = "waystation-certs";
 
+// Calls share a few connections. On a busy machine, dozens of TLS handshakes at once take longer than a node waits.
+const agent = new https.Agent({ keepAlive: true, timeout: 5000, maxSockets: 6 });
+
 const cleanups: (() => void)[] = [];
 process.once("exit", () => cleanups.forEach((cleanup) => cleanup()));
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
@@ -39,6 +42,8 @@ export class TestNode {
   ca: Buffer | undefined;
   /** The other nodes of the cluster. Only the first node has this list. */
   peers: TestNode[] = [];
+  /** True for the node that production() gives to one test after another. */
+  shared = false;
   /** The node's files, and the working folder of commands. */
   readonly folder = mkdtempSync(join(tmpdir(), "waystation-console-"));
   #ports = ["--http", "--listen", "--gossip", "--peer"].flatMap((flag) => [flag, "127.0.0.1:0"]);
@@ -102,7 +107,7 @@ export class TestNode {
   ): Promise<T> {
     const request = (this.ca ? https : http).request(this.address + path, {
       method,
-      ca: this.ca,
+      ...(this.ca && { ca: this.ca, agent }),
       headers: {
         ...(body && { "Content-Type": "application/json" }),
         ...(key && { Authorization: `Bearer ${key}` }),

@@ -14,6 +14,7 @@ let tests = 0;
 export async function production(): Promise<TestNode> {
   const [node] = await (shared ??= startCluster(3, secured).then(async (nodes) => {
     await Promise.all(nodes.map((one) => one.kill()));
+    nodes[0].shared = true;
     return nodes;
   }));
   await revive(node);
