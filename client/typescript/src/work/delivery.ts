@@ -1,23 +1,13 @@
 import { checkInteger, checkOptions } from "../check.js";
-import type { Compression } from "../compression.js";
 import { errorOf, invalid, WaystationError } from "../errors.js";
-import type { Connection } from "../net/connection.js";
 import { crc32c } from "../wire/crc32c.js";
 import { type Content, type ContentEncoding, PACKET_OPTIONS, type Priority, readPacket, type WirePacket, writePacket } from "../wire/packet.js";
 import { decodeText, malformed, type Reader } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
-import type { Call } from "./call.js";
-import type { WorkConfig } from "./options.js";
+import type { WorkContext } from "./options.js";
 import { Retry } from "./outcomes.js";
 import { OutputWriter } from "./output.js";
-import { type BatchPacket, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
-
-/** The state that all parts of one worker share. */
-export interface WorkContext {
-  connection: Connection;
-  compression: Compression;
-  config: WorkConfig;
-}
+import { type BatchPacket, type CallState, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
 
 const NEXT_OPTIONS = new Set<string>(PACKET_OPTIONS.filter((name) => name !== "unordered"));
 const MAX_NEXT_PACKETS = 16;
@@ -57,7 +47,7 @@ export class Delivery implements BatchPacket, Limited {
   /** The encoded packet. It is decoded only when the handler needs it, so that waiting packets cause less garbage collection work. */
   readonly #encoded: Reader;
   #decoded: WirePacket | undefined;
-  #call: Call | undefined;
+  #call: CallState | undefined;
   #output: OutputWriter | undefined;
   #acceptedAtMs = 0;
   #firstSequence = 0;
@@ -144,7 +134,7 @@ export class Delivery implements BatchPacket, Limited {
   }
 
   /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
-  join(call: Call): void {
+  join(call: CallState): void {
     this.#call = call;
     this.discardReply();
   }

@@ -3,8 +3,8 @@ import type { WaystationError } from "../errors.js";
 import { malformed, Reader } from "../wire/reader.js";
 import { readError } from "../wire/refusal.js";
 import { Writer } from "../wire/writer.js";
-import { Delivery, type WorkContext } from "./delivery.js";
-import type { WorkConfig } from "./options.js";
+import { Delivery } from "./delivery.js";
+import type { WorkConfig, WorkContext } from "./options.js";
 
 export const Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 } as const;
 export type Outcome = (typeof Outcome)[keyof typeof Outcome];

@@ -1,5 +1,7 @@
 import { checkInteger, checkOptions, checkText, typeName } from "../check.js";
+import type { Compression } from "../compression.js";
 import { invalid, WaystationError } from "../errors.js";
+import type { Connection } from "../net/connection.js";
 import { randomName } from "../wire/bytes.js";
 import type { BreakerOptions, BreakerState } from "./breaker.js";
 import { describe, isDead } from "./outcomes.js";
@@ -89,6 +91,13 @@ export interface WorkConfig extends Omit<WorkOptions, "breaker"> {
   extraPackets: boolean;
   breaker: Required<BreakerOptions> | undefined;
   onWarning: (message: string, error: unknown) => void;
+}
+
+/** The state that all parts of one worker share. */
+export interface WorkContext {
+  connection: Connection;
+  compression: Compression;
+  config: WorkConfig;
 }
 
 const DEFAULT_BATCH = 32;

@@ -2,10 +2,9 @@ import { WaystationError } from "../errors.js";
 import { onAbort, watchdog } from "../timing.js";
 import { concat, toBase64, toBytes } from "../wire/bytes.js";
 import { checkContent, type Content } from "../wire/packet.js";
-import type { Call } from "./call.js";
-import type { WorkContext } from "./delivery.js";
+import type { WorkContext } from "./options.js";
 import { LeaseLost } from "./outcomes.js";
-import type { Output, PacketData } from "./packet.js";
+import type { CallState, Output, PacketData } from "./packet.js";
 
 /** One byte more than the node's limit, so that the node marks longer output as truncated. */
 const MAX_BYTES = (1 << 20) + 1;
@@ -21,7 +20,7 @@ export class OutputWriter implements Output {
   private sending: Promise<void> | undefined;
   private readonly givenUp = new AbortController();
 
-  constructor(private readonly context: WorkContext, private readonly packet: PacketData, private readonly call: () => Call) {}
+  constructor(private readonly context: WorkContext, private readonly packet: PacketData, private readonly call: () => CallState) {}
 
   write(data: Content): void {
     checkContent(data);
@@ -40,7 +39,7 @@ export class OutputWriter implements Output {
     return this.sending.then(watchdog(FLUSH_MS, () => this.givenUp.abort(new Error("the node did not store it in time"))));
   }
 
-  private async sendAll(call: Call): Promise<void> {
+  private async sendAll(call: CallState): Promise<void> {
     const unlisten = onAbort([call.signal], (reason) => {
       if (reason instanceof LeaseLost) this.givenUp.abort(reason);
     });

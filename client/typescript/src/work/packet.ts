@@ -99,3 +99,11 @@ export interface Traced {
   /** `span` is the traceparent of the handler call. `next` is the default traceparent for packets from `Packet.next`. */
   [TRACE]?: { span: string | undefined; next: string };
 }
+
+/** What a packet knows about the call of its handler. */
+export interface CallState {
+  readonly signal: AbortSignal;
+  readonly reason: Error | undefined;
+  readonly ended: boolean;
+  limitFrom: number;
+}

@@ -1,10 +1,9 @@
 import { errorOf, messageOf, WaystationError } from "../errors.js";
 import { backoffMs } from "../timing.js";
-import type { WorkContext } from "./delivery.js";
 import { Dispatcher, type DispatcherHost, type Runner } from "./dispatcher.js";
 import { Ledger } from "./ledger.js";
 import { Outcome, readWorkResponse, type RenewResult, type SettlementResult, WorkRequestWriter } from "./messages.js";
-import type { WorkConfig } from "./options.js";
+import type { WorkConfig, WorkContext } from "./options.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
 import { NodeClock } from "./readahead.js";
 import { WorkStream } from "./stream.js";

@@ -3,8 +3,8 @@ import { test } from "node:test";
 import { WaystationError } from "../../src/errors.js";
 import { writePacket } from "../../src/wire/packet.js";
 import { Writer } from "../../src/wire/writer.js";
-import type { WorkContext } from "../../src/work/delivery.js";
 import { FrameSplitter, readWorkResponse } from "../../src/work/messages.js";
+import type { WorkContext } from "../../src/work/options.js";
 
 /** Returns a generator of whole numbers below a bound. */
 function seeded(seed: number): (bound: number) => number {

@@ -1,16 +1,7 @@
-import type { Compression } from "../compression.js";
-import type { Connection } from "../net/connection.js";
 import { type Content, type Priority } from "../wire/packet.js";
 import { type Reader } from "../wire/reader.js";
-import type { Call } from "./call.js";
-import type { WorkConfig } from "./options.js";
-import { type BatchPacket, type Limited, type NextOptions, type Output, RESTART_LIMIT } from "./packet.js";
-/** The state that all parts of one worker share. */
-export interface WorkContext {
-    connection: Connection;
-    compression: Compression;
-    config: WorkConfig;
-}
+import type { WorkContext } from "./options.js";
+import { type BatchPacket, type CallState, type Limited, type NextOptions, type Output, RESTART_LIMIT } from "./packet.js";
 /** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
 export declare class Delivery implements BatchPacket, Limited {
     #private;
@@ -54,7 +45,7 @@ export declare class Delivery implements BatchPacket, Limited {
     done(result?: unknown): void;
     [RESTART_LIMIT](delayMs: number): void;
     /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
-    join(call: Call): void;
+    join(call: CallState): void;
     /** Verifies and decompresses the content. It returns a promise only if the codec is asynchronous. */
     prepare(): Promise<void> | undefined;
     /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */

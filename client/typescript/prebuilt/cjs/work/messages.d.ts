@@ -1,6 +1,6 @@
 import type { WaystationError } from "../errors.js";
-import { Delivery, type WorkContext } from "./delivery.js";
-import type { WorkConfig } from "./options.js";
+import { Delivery } from "./delivery.js";
+import type { WorkConfig, WorkContext } from "./options.js";
 export declare const Outcome: {
     readonly Done: 1;
     readonly Retry: 2;

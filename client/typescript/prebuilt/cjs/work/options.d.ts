@@ -1,4 +1,6 @@
+import type { Compression } from "../compression.js";
 import { WaystationError } from "../errors.js";
+import type { Connection } from "../net/connection.js";
 import type { BreakerOptions } from "./breaker.js";
 /** The options of `work`, `workBatch` and `workAcross`. Durations are in milliseconds. */
 export interface WorkOptions {
@@ -82,5 +84,11 @@ export interface WorkConfig extends Omit<WorkOptions, "breaker"> {
     extraPackets: boolean;
     breaker: Required<BreakerOptions> | undefined;
     onWarning: (message: string, error: unknown) => void;
+}
+/** The state that all parts of one worker share. */
+export interface WorkContext {
+    connection: Connection;
+    compression: Compression;
+    config: WorkConfig;
 }
 export declare function configure(group: string, options: WorkOptions, batches: boolean, processName?: string): WorkConfig;

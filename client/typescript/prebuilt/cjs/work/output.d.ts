@@ -1,7 +1,6 @@
 import { type Content } from "../wire/packet.js";
-import type { Call } from "./call.js";
-import type { WorkContext } from "./delivery.js";
-import type { Output, PacketData } from "./packet.js";
+import type { WorkContext } from "./options.js";
+import type { CallState, Output, PacketData } from "./packet.js";
 /** Sends one attempt's live output, with one write in flight. The node's limit on the output also bounds the buffer. */
 export declare class OutputWriter implements Output {
     private readonly context;
@@ -12,7 +11,7 @@ export declare class OutputWriter implements Output {
     private stored;
     private sending;
     private readonly givenUp;
-    constructor(context: WorkContext, packet: PacketData, call: () => Call);
+    constructor(context: WorkContext, packet: PacketData, call: () => CallState);
     write(data: Content): void;
     /** Returns a promise that resolves once all output is stored or dropped, or undefined if no output is pending. */
     flush(): Promise<void> | undefined;

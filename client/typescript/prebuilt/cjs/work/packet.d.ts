@@ -88,3 +88,10 @@ export interface Traced {
         next: string;
     };
 }
+/** What a packet knows about the call of its handler. */
+export interface CallState {
+    readonly signal: AbortSignal;
+    readonly reason: Error | undefined;
+    readonly ended: boolean;
+    limitFrom: number;
+}

@@ -1,5 +1,5 @@
-import type { WorkContext } from "./delivery.js";
 import { type DispatcherHost, type Runner } from "./dispatcher.js";
+import type { WorkContext } from "./options.js";
 /**
  * One call of `work`. `run` opens one stream after another. Responses go into the ledger, and the
  * dispatcher starts handlers and records their settlements there. Every event ends with `wake`, which
