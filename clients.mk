@@ -7,6 +7,8 @@ MCP_DRIVERS := $(CURDIR)/systemtest/clients/mcp
 
 clients: ## Install the pinned tools of the Python and TypeScript clients inside the checkout, and build the latter
 	go run ./internal/clientenv/install
+	cd client/python && { cmp -s requirements-lint.txt .venv/.linters || { .venv/bin/python -m ensurepip --default-pip > /dev/null && \
+	.venv/bin/pip install --quiet --disable-pip-version-check --no-compile -r requirements-lint.txt && cp requirements-lint.txt .venv/.linters; }; }
 
 lint-clients: clients ## Run ruff, mypy, tsc and eslint
 	cd client/python && .venv/bin/ruff check --config pyproject.toml . $(DRIVERS) $(MCP_DRIVERS)/python

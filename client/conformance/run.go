@@ -136,6 +136,7 @@ func (p *player) start(ctx context.Context, options words) error {
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WAYSTATION_") })
+	cmd.Env = append(cmd.Env, "NODE_EXTRA_CA_CERTS=") // Node.js would parse the certificates at each start
 	cmd.Stderr, cmd.WaitDelay = p.events, time.Second
 	stdin, inErr := cmd.StdinPipe()
 	stdout, outErr := cmd.StdoutPipe()

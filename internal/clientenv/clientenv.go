@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 )
 
 // ErrMissing means that the machine lacks a usable interpreter. The wrapping error says what to install.
@@ -28,19 +29,20 @@ type Env struct {
 // Python finds Python 3.11 or later. After Install, Interpreter imports waystation from the sources.
 func Python(ctx context.Context) (*Env, error) {
 	inputs := []string{"pyproject.toml", "requirements-dev.txt", "src/*.pth", "src/*.py"} // even an editable install copies the files directly in src
-	return pythonEnv(ctx, "client/python", inputs, []string{"-r", "requirements-dev.txt", "-e", "."})
+	return pythonEnv(ctx, "client/python", "waystation.celery, celery.bin.celery", inputs, []string{"-r", "requirements-dev.txt", "-e", "."})
 }
 
 // PythonMCP is like [Python], but for the official SDK of the Model Context Protocol, which only tests use.
 // Install puts the SDK's earlier version into the folder .venv/earlier.
 func PythonMCP(ctx context.Context) (*Env, error) {
-	return pythonEnv(ctx, "systemtest/clients/mcp/python", []string{"requirements*.txt"},
-		[]string{"--no-deps", "--no-compile", "-r", "requirements.txt"},
-		[]string{"--no-deps", "--no-compile", "-r", "requirements-earlier.txt", "--target", ".venv/earlier"})
+	return pythonEnv(ctx, "systemtest/clients/mcp/python", "mcp", []string{"requirements*.txt"},
+		[]string{"--no-deps", "-r", "requirements.txt"},
+		[]string{"--no-deps", "-r", "requirements-earlier.txt", "--target", ".venv/earlier"})
 }
 
 // pythonEnv describes a virtual environment. Each variadic argument lists the arguments of one `pip install`.
-func pythonEnv(ctx context.Context, folder string, inputs []string, installs ...[]string) (*Env, error) {
+// Only the given modules and their imports are compiled in advance, because most installed files are never used.
+func pythonEnv(ctx context.Context, folder, modules string, inputs []string, installs ...[]string) (*Env, error) {
 	env, err := newEnv(folder)
 	if err != nil {
 		return nil, err
@@ -54,10 +56,16 @@ func pythonEnv(ctx context.Context, folder string, inputs []string, installs ...
 	if runtime.GOOS == "windows" {
 		env.Interpreter = filepath.Join(env.Dir, ".venv", "Scripts", "python.exe")
 	}
-	commands := [][]string{{python, "-m", "venv", "--clear", ".venv"}}
-	for _, args := range installs {
-		commands = append(commands, append([]string{env.Interpreter, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"}, args...))
+	commands, pip := [][]string{{python, "-m", "venv", "--clear", ".venv"}}, []string{env.Interpreter, "-m", "pip"}
+	// Installing pip takes seconds, so use the machine's pip if it has the flag --python.
+	const hasPip = "import pip, sys; assert int(pip.__version__.split('.')[0]) >= 23; print(sys.executable, end='')"
+	if _, base, err := findProgram(ctx, []string{python}, "-c", hasPip); err == nil {
+		commands[0], pip = append(commands[0], "--without-pip"), []string{base, "-m", "pip", "--python", env.Interpreter}
 	}
+	for _, args := range installs {
+		commands = append(commands, slices.Concat(pip, []string{"install", "--quiet", "--disable-pip-version-check", "--no-compile"}, args))
+	}
+	commands = append(commands, []string{env.Interpreter, "-E", "-c", "import " + modules}) // -E ignores PYTHONDONTWRITEBYTECODE
 	env.steps = []step{{stamp: ".venv/.installed", version: version, inputs: inputs, commands: commands}}
 	return env, nil
 }

@@ -45,6 +45,7 @@ func (l Language) Main(m *testing.M) {
 		l.announceSkip(err)
 		return // skip m.Run, so that the go command does not cache the result
 	}
+	_ = os.Unsetenv("PYTHONDONTWRITEBYTECODE") // or each of the many Python processes compiles all that it imports
 	testkit.Main(m)
 }
 

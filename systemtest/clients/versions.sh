@@ -8,8 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 runs=" oldest-python newest-python celery-5.6 oldest-node newest-node node-22 " selected=" ${*:-$runs} "
-export REQUIRE_CLIENT_TESTS=1 WAYSTATION_LONG_TESTS=${WAYSTATION_LONG_TESTS:-1} PIP_NO_COMPILE=0 # to pip, 0 means not to compile
-unset PYTHONDONTWRITEBYTECODE # or each of the many processes compiles all that it imports
+export REQUIRE_CLIENT_TESTS=1 WAYSTATION_LONG_TESTS=${WAYSTATION_LONG_TESTS:-1}
 
 fail() { echo "$1" >&2; exit 1; }
 
@@ -22,10 +21,7 @@ rm -f "$dir/failed"
 
 # enter installs the current run's interpreter, and changes to its copy of the tree.
 enter() { # PACKAGE-VERSION
-	(
-		flock 9
-		[ -d "$dir/$1" ] || micromamba create --yes --quiet --prefix "$dir/$1" --override-channels --channel conda-forge "${1/-/=}"
-	) 9< "$dir"
+	[ -d "$dir/$1" ] || micromamba create --yes --quiet --prefix "$dir/$1" --override-channels --channel conda-forge "${1/-/=}"
 	PATH=$dir/$1/bin:$PATH
 	mkdir -p "$dir/$name"
 	git ls-files -z --cached --others --exclude-standard | tar -c --ignore-failed-read --null -T - | tar -x -C "$dir/$name"
@@ -37,7 +33,6 @@ test_python() { # VERSION TESTS [REQUIREMENT...]
 	enter "python-$1"
 	local pins=client/python/requirements-dev.txt requirement
 	[ "$WAYSTATION_LONG_TESTS" != 1 ] || cat client/python/requirements-long.txt >> $pins
-	sed -i '/^mypy==/d' $pins
 	for requirement in "${@:3}"; do sed -i "s/^${requirement%%=*}==.*/$requirement/" $pins; done
 	"$dir/python.test" -test.v -test.timeout 40m -test.run "$2"
 }
@@ -61,14 +56,13 @@ run() { # NAME COMMAND...
 
 go test -c -vet=off -o "$dir/" ./systemtest/clients/{python,typescript}
 
+# The runs take turns, because each starts enough processes to fill two cores.
 # The oldest packages are the lower bounds of pyproject.toml, and the newest are the pins of requirements-dev.txt.
 run oldest-python test_python 3.11 . celery==5.5.0 kombu==5.5.2 protobuf==4.25.0 zstandard==0.22.0 \
-	opentelemetry-{api,sdk}==1.27.0 opentelemetry-instrumentation-celery==0.48b0 &
-run newest-python test_python 3.15 . &
-# These take turns while the long Celery tests wait for the end of their outages.
+	opentelemetry-{api,sdk}==1.27.0 opentelemetry-instrumentation-celery==0.48b0
+run newest-python test_python 3.15 .
 run oldest-node test_node 20 .
 run newest-node test_node 26 .
 run node-22 test_node 22 NPMTest # it has zstd, unlike 20, and the earlier AsyncLocalStorage, unlike 24
 WAYSTATION_LONG_TESTS=0 PYTEST_ADDOPTS="tests/celery_tests" run celery-5.6 test_python 3.11 Pytest celery==5.6.0 kombu==5.6.0
-wait
 [ ! -e "$dir/failed" ] || fail "$(cat "$dir/failed")"

@@ -3,6 +3,7 @@
 The service in systemtest/production runs the nodes. Each process of pytest has one cluster.
 """
 
+import functools
 import json
 import os
 import ssl
@@ -13,6 +14,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from waystation import TLS, AsyncClient, Client
+
+LONG = os.environ.get("WAYSTATION_LONG_TESTS") == "1"
 
 
 @dataclass
@@ -84,10 +87,15 @@ def _order(action: str) -> Any:
     return _send(urllib.request.Request(f"{os.environ['TEST_CLUSTERS']}/{os.getpid()}/{action}", method="POST"))
 
 
-def _send(request: urllib.request.Request, ca: str = "") -> Any:
+@functools.cache
+def _opener(ca: str) -> urllib.request.OpenerDirector:
     tls = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=ca) if ca else None)
+    return urllib.request.build_opener(urllib.request.ProxyHandler({}), tls)
+
+
+def _send(request: urllib.request.Request, ca: str = "") -> Any:
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({}), tls).open(request) as answer:
+        with _opener(ca).open(request) as answer:
             text = answer.read().decode()
     except urllib.error.HTTPError as error:
         if error.code == 503:  # the request had no effect, as during an election

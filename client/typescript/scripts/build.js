@@ -1,11 +1,12 @@
 // Builds dist/esm for bundlers, and dist/cjs for Node.js. There, `import` only re-exports the CommonJS build, so a
 // program that uses both `import` and `require` has one copy of each class, and `instanceof` works.
 import { rmSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import ts from "typescript";
 
+const ts = createRequire(import.meta.url)("typescript"); // `import` would first scan all of it for exports
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const dist = process.argv[2] ?? join(root, "dist"); // or prebuilt, or a test's folder
 const entries = ["node", "testing", "pool"];
@@ -20,6 +21,7 @@ function compile(folder, module) {
     noEmit: false,
     noCheck: true, // `npm run lint` checks the types
     declaration: folder === "cjs", // package.json names only these types
+    ...(folder === "esm" && { noLib: true, lib: undefined, types: [] }), // only declarations need the libraries' types
     rootDir: join(root, "src"),
     outDir: join(dist, folder),
   });

@@ -14,6 +14,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -53,6 +54,9 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T) *cluster {
+	var early sync.WaitGroup
+	defer early.Wait()
+	early.Go(func() { testkit.Must(typeScript.Find(t.Context())).Install(t.Context()) }) // beside Python's; the next line reports a failure
 	c := &cluster{python: python.Install(t), typeScript: typeScript.Install(t)}
 	c.Cluster = testkit.Must(production.Start(t.Context(), t.TempDir(), "--partitions", "4"))
 	t.Cleanup(c.Stop)

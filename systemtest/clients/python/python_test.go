@@ -26,7 +26,7 @@ func TestConformance(t *testing.T) {
 	for name, file := range map[string]string{"plain": "plain.py", "asyncio": "with_asyncio.py"} {
 		t.Run(name, func(t *testing.T) {
 			driver := filepath.Join(env.Root, "client", "conformance", "drivers", file)
-			conformance.Run(t, conformance.Driver{Command: []string{env.Interpreter, "-B", driver}})
+			conformance.Run(t, conformance.Driver{Command: []string{env.Interpreter, driver}})
 		})
 	}
 }

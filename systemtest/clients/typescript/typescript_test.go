@@ -16,7 +16,7 @@ func TestMain(m *testing.M) { typescript.Main(m) }
 
 func TestNPMTest(t *testing.T) {
 	t.Parallel()
-	clients.RunSuite(t, typescript.Install(t), "npm", "test")
+	clients.RunSuite(t, typescript.Install(t), "npm", "test", "--", "--built")
 }
 
 func TestConformance(t *testing.T) {

@@ -10,11 +10,10 @@ import time
 from pathlib import Path
 
 import pytest
+from production import LONG
 from shop import make_app
 
-long_test = pytest.mark.skipif(
-    os.environ.get("WAYSTATION_LONG_TESTS") != "1", reason="needs WAYSTATION_LONG_TESTS=1 and requirements-long.txt"
-)
+long_test = pytest.mark.skipif(not LONG, reason="needs WAYSTATION_LONG_TESTS=1 and requirements-long.txt")
 
 
 def eventually(condition, timeout=60):

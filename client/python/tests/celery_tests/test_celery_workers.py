@@ -3,6 +3,7 @@
 import pytest
 from celery import chord
 from celery_site import Site, eventually
+from production import LONG
 
 WAIT = 60
 
@@ -43,19 +44,20 @@ def test_a_task_outlasts_its_lease_and_a_restart_of_the_node_but_not_its_worker(
 
 @pytest.mark.timeout(300)
 def test_three_nodes_lose_no_task_when_a_node_and_a_worker_are_killed(team, nodes, tmp_path):
+    count = 600 if LONG else 150
     team.http.reverse()  # put the node that will be killed first in the address list
     with Site(team.url, tmp_path, lease=5) as site:
         workers = [site.worker(name) for name in ("first", "second")]
         header = [site.task("note_late", f"part {n}", seconds=0.5) for n in range(20)]
         summed = chord(header, site.task("total")).delay()
         results, gate = [], tmp_path / "gate"
-        for n in range(600):
+        for n in range(count):
             headers = {"repo": "acme/api"} if n % 10 == 0 else {}
             label = f"{'ordered' if headers else 'free'} {n}"
             results.append(site.task("note_late", label, seconds=0.02).apply_async(headers=headers))
-            if n == 200:
+            if n == count // 3:
                 nodes.kill_last()
-            if n == 400:
+            if n == 2 * count // 3:
                 # Send more blocking tasks than a worker can prefetch, so that the first worker dies during a task.
                 results += [site.task("note_late", f"held {k}", str(gate)).delay() for k in range(10)]
                 inspect = site.app.control.inspect(["first@test"], timeout=WAIT)
@@ -65,8 +67,8 @@ def test_three_nodes_lose_no_task_when_a_node_and_a_worker_are_killed(team, node
         for result in [*results, summed]:
             result.get(120)
         ended = site.journal("end")
-        assert len(set(ended)) == 630
+        assert len(set(ended)) == count + 30
         assert len(site.journal("start held")) > 10
         order = [int(line.split()[-1]) for line in site.journal("end ordered")]
         assert order == sorted(order)
-    print(f"630 tasks ran, and {len(site.journal('start')) - 630} of them started twice")
+    print(f"{count + 30} tasks ran, and {len(site.journal('start')) - count - 30} of them started twice")

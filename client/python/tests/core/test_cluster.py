@@ -15,7 +15,7 @@ def nodes():
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         seed = f"127.0.0.1:{probe.getsockname()[1]}"
-    flags = ["--bootstrap-expect=3", f"--join={seed}"]
+    flags = ["--bootstrap-expect=3", "--partitions=4", f"--join={seed}"]
     nodes = [TemporaryNode(*flags, f"--name=n{n}", *([] if n else [f"--gossip={seed}"])) for n in range(3)]
     with contextlib.ExitStack() as stack, ThreadPoolExecutor() as pool:
         yield list(pool.map(stack.enter_context, nodes))

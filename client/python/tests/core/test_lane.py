@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from production import LONG
 
 from waystation._errors import WaystationError, make_error
 from waystation._lane import Lane, Refusal
@@ -37,7 +38,7 @@ class Node:
 
 @pytest.mark.parametrize("first_seed", [0, 1000])
 def test_packets_are_stored_once_in_order_and_each_outcome_is_true(first_seed):
-    for seed in range(first_seed, first_seed + 300):
+    for seed in range(first_seed, first_seed + (300 if LONG else 100)):
         rng = random.Random(seed)
         packets = [Pending(None, "r", "", bytes([n]), False) for n in range(40)]
         node, lane, ended = Node(rng, {p._data for p in rng.sample(packets, 3)}), Lane("r", 1), []

@@ -9,12 +9,14 @@ import time
 
 import pytest
 import zstandard
+from production import LONG
 
 from waystation import Client, Dead, HoldGroup, InvalidArgumentError, NotFoundError, Retry, UnavailableError
 
 
 def test_handles_each_packet_once_and_in_order(queue):
-    queue.send_all([(f"r{i % 20}", str(i // 20)) for i in range(3000)])
+    each = 150 if LONG else 50
+    queue.send_all([(f"r{i % 20}", str(i // 20)) for i in range(20 * each)])
     seen, active = {}, set()
 
     def handler(packet):
@@ -26,9 +28,9 @@ def test_handles_each_packet_once_and_in_order(queue):
         active.remove(packet.repo)
 
     worker = queue.start(handler, concurrency=8)
-    queue.until(lambda: sum(map(len, list(seen.values()))) >= 3000)
+    queue.until(lambda: sum(map(len, list(seen.values()))) >= 20 * each)
     worker.stop()
-    assert seen == {f"r{i}": list(range(150)) for i in range(20)}
+    assert seen == {f"r{i}": list(range(each)) for i in range(20)}
     assert queue.pull(wait_ms=0) == []
 
 

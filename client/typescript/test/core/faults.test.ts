@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, OutcomeUnknownError, WaystationError } from "../../src/node.js";
-import { freeAddress, gate, LIMIT, listen, numbers, proxy, seeded, sharedTeam, stored } from "./support.js";
+import { freeAddress, gate, LIMIT, listen, LONG, numbers, proxy, seeded, sharedTeam, stored } from "./support.js";
 
 const team = sharedTeam({ ownCluster: true });
 
@@ -19,6 +19,7 @@ test("a node that is killed and restarted stores each packet once and in order",
 });
 
 for (const [seed, producer] of [[1], [2], [3, "stable"]] as const) {
+  if (seed === 2 && !LONG) continue;
   test(`lost, late and refused requests neither double nor reorder packets (seed ${seed})`, LIMIT, async (t) => {
     const [network, program] = [seeded(seed), seeded(seed + 100)];
     const delayed: (() => Promise<unknown>)[] = [];

@@ -1,7 +1,7 @@
 // Runs programs as their own processes, with a fresh build of the package in their node_modules.
 import assert from "node:assert/strict";
 import { execFile, execFileSync } from "node:child_process";
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,10 +9,11 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { runInNewContext } from "node:vm";
 import { build, type BuildOptions } from "esbuild";
-import ts from "typescript";
+import type TypeScript from "typescript";
 import { temporaryNode } from "../../src/testing.js";
 import { eventually, freeAddress, LIMIT, numbers, sharedTeam, stored } from "./support.js";
 
+const ts = createRequire(import.meta.url)("typescript") as typeof TypeScript; // `import` would first scan all of it for exports
 const source = fileURLToPath(new URL("../../..", import.meta.url));
 const app = mkdtempSync(join(tmpdir(), "waystation-app-"));
 const team = sharedTeam();
@@ -21,13 +22,14 @@ before(() => {
   const installed = join(app, "node_modules", "waystation");
   mkdirSync(installed, { recursive: true });
   copyFileSync(join(source, "package.json"), join(installed, "package.json"));
-  execFileSync(process.execPath, [join(source, "scripts", "build.js"), join(installed, "dist")]);
+  if (process.env.TEST_BUILT) cpSync(join(source, "dist"), join(installed, "dist"), { recursive: true });
+  else execFileSync(process.execPath, [join(source, "scripts", "build.js"), join(installed, "dist")]);
 });
 after(() => rmSync(app, { recursive: true }));
 
 function run(name: string, text: string, env: object = {}, folder = app, flags: string[] = []): Promise<{ failed: boolean; stdout: string; stderr: string }> {
   writeFileSync(join(folder, name), text);
-  const options = { cwd: folder, env: { ...process.env, WAYSTATION_ADDR: team().address, ...env }, timeout: 120_000 };
+  const options = { cwd: folder, env: { ...process.env, WAYSTATION_ADDR: team().address, ...env }, ...LIMIT };
   return new Promise((resolve) => execFile(process.execPath, [...flags, name], options, (error, stdout, stderr) => resolve({ failed: error !== null, stdout, stderr })));
 }
 

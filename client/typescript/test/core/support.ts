@@ -8,7 +8,7 @@ import type { TestContext } from "node:test";
 import type { Client, Packet, StoredPacket } from "../../src/index.js";
 import { type Team, type TeamOptions, useTeam } from "../production.js";
 
-export { eventually, gate, LIMIT } from "../work/support.js";
+export { eventually, gate, LIMIT, LONG } from "../work/support.js";
 
 for (const name of Object.keys(process.env)) {
   if (name.startsWith("WAYSTATION_") && name !== "WAYSTATION_BIN") Reflect.deleteProperty(process.env, name);

@@ -5,10 +5,10 @@ import { BROKEN_GZIP, eventually, groups, LIMIT, never } from "./support.js";
 
 const texts = (packets: Packet[]) => packets.map((packet) => packet.text).join("");
 
-describe("workBatch", LIMIT, () => {
+describe("workBatch", () => {
   const newGroup = groups();
 
-  it("passes consecutive packets, and charges a failure only to the first unmarked one", async () => {
+  it("passes consecutive packets, and charges a failure only to the first unmarked one", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", ...Array.from("abcdef"));
     const calls: string[] = [];
@@ -25,7 +25,7 @@ describe("workBatch", LIMIT, () => {
     assert.equal(attempts, "112111");
   });
 
-  it("makes a dead letter only of the packet that is rejected alone", async () => {
+  it("makes a dead letter only of the packet that is rejected alone", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", ...Array.from("abcXefg"));
     let committed = "";
@@ -37,7 +37,7 @@ describe("workBatch", LIMIT, () => {
     assert.equal((await g.outcome("a", 4)).state, "dead");
   });
 
-  it("ends a batch before a packet that cannot be decompressed", async () => {
+  it("ends a batch before a packet that cannot be decompressed", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", "a", BROKEN_GZIP, "c");
     const calls: string[] = [];
@@ -46,10 +46,10 @@ describe("workBatch", LIMIT, () => {
   });
 });
 
-describe("workAcross", LIMIT, () => {
+describe("workAcross", () => {
   const newGroup = groups();
 
-  it("fills a batch with one packet of each repository, and settles each by itself", async () => {
+  it("fills a batch with one packet of each repository, and settles each by itself", LIMIT, async () => {
     const g = await newGroup();
     for (const repo of "abc") await g.publish(repo, `${repo}1`, `${repo}2`);
     const calls: string[] = [];
@@ -61,7 +61,7 @@ describe("workAcross", LIMIT, () => {
     assert.deepEqual([(await g.outcome("c", 2)).text, (await g.outcome("b", 2)).state], ["C2", "dead"]);
   });
 
-  it("finds the packet that makes the handler throw", async () => {
+  it("finds the packet that makes the handler throw", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     for (const repo of "abcX") await g.publish(repo, repo);
     await g.client.workAcross(g.name, (packets) => {
@@ -70,7 +70,7 @@ describe("workAcross", LIMIT, () => {
     assert.deepEqual(g.settled.filter(({ dead }) => dead).map(({ repo }) => repo), [g.repo("X")]);
   });
 
-  it("starts a partial batch after the wait, and goes on after a batch has hung", async () => {
+  it("starts a partial batch after the wait, and goes on after a batch has hung", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", "hang", "two results", "fine");
     const answers: Record<string, unknown> = { hang: never, "two results": [1, 2], fine: ["ok"] };
@@ -80,7 +80,7 @@ describe("workAcross", LIMIT, () => {
     assert.equal((await g.outcome("a", 3)).text, "ok");
   });
 
-  it("releases a batch that has not started when it stops", async () => {
+  it("releases a batch that has not started when it stops", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "a1");
     const working = g.client.workAcross(g.name, () => undefined, { ...g.until(1), waitMs: 600_000, drainTimeoutMs: 600_000 });

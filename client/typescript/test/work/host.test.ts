@@ -23,7 +23,7 @@ function start(t: TestContext, g: Group, source: string) {
   return { child, closed: once(child, "close", { signal: AbortSignal.timeout(90_000) }) };
 }
 
-describe("a worker in a program", { ...LIMIT, concurrency: 4 }, () => {
+describe("a worker in a program", { concurrency: 4 }, () => {
   const newGroup = groups();
 
   const SERVER = 'createServer().listen(0, "127.0.0.1");';
@@ -33,7 +33,7 @@ describe("a worker in a program", { ...LIMIT, concurrency: 4 }, () => {
     ["leaves the end to a server that listens to the signal", `${SERVER} process.once("SIGTERM", () => {});`, SLOW_CLEANUP, [7, null]],
     ["lets any other program clean up", "", SLOW_CLEANUP, [7, null]],
   ] as const) {
-    it(name, async (t) => {
+    it(name, LIMIT, async (t) => {
       const g = await newGroup();
       await g.publish("a", "a1");
       assert.deepEqual(await start(t, g, `${before} await work(() => process.kill(process.pid)); ${after}`).closed, end);
@@ -42,7 +42,7 @@ describe("a worker in a program", { ...LIMIT, concurrency: 4 }, () => {
   }
 
   for (const method of ["work", "workBatch", "workAcross"] as const) {
-    it(`begins each call with the context of ${method}`, async () => {
+    it(`begins each call with the context of ${method}`, LIMIT, async () => {
       const g = await newGroup();
       await g.publish("a", "1", "2", "3");
       const seen: string[] = [];
@@ -51,7 +51,7 @@ describe("a worker in a program", { ...LIMIT, concurrency: 4 }, () => {
     });
   }
 
-  it("begins each call in a pool with an empty context", async () => {
+  it("begins each call in a pool with an empty context", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "1", "2");
     await g.client.work(g.name, threads(MODULE, { export: "swapCustomer" }), g.until(2));
@@ -59,7 +59,7 @@ describe("a worker in a program", { ...LIMIT, concurrency: 4 }, () => {
   });
 
   for (const [signal, text] of [["SIGTERM", "block on a program"], ["SIGKILL", "block on a program"], ["SIGKILL", "await a program"]] as const) {
-    it(`kills the programs of a handler with it: ${text}, ${signal}`, { skip: process.platform !== "linux" }, async (t) => {
+    it(`kills the programs of a handler with it: ${text}, ${signal}`, { ...LIMIT, skip: process.platform !== "linux" }, async (t) => {
       const g = await newGroup();
       await g.publish("a", text);
       const { child, closed } = start(t, g, `await work(processes("${MODULE.href}"), { drainTimeoutMs: 1 });`);

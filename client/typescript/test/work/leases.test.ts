@@ -14,10 +14,10 @@ import { aborted, blockEventLoop, eventually, gate, groups, LIMIT, never } from 
 
 const LEASE_MS = 2000;
 
-describe("a worker's leases", LIMIT, () => {
+describe("a worker's leases", () => {
   const newGroup = groups({ ownCluster: true });
 
-  it("last while a handler blocks the event loop, and while it waits", async () => {
+  it("last while a handler blocks the event loop, and while it waits", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "slow", "next");
     const seen: string[] = [];
@@ -32,7 +32,7 @@ describe("a worker's leases", LIMIT, () => {
     assert.deepEqual(g.warnings, []);
   });
 
-  it("are settled although the handlers never yield", async () => {
+  it("are settled although the handlers never yield", LIMIT, async () => {
     const g = await newGroup({ max_batch: 256 });
     await g.publish("a", ...Array.from({ length: 1000 }, String));
     let calls = 0;
@@ -43,7 +43,7 @@ describe("a worker's leases", LIMIT, () => {
     assert.ok(calls < 250, "the first slow packet was answered only after the whole lease");
   });
 
-  it("fail at the time limit, and the worker keeps its concurrency", async () => {
+  it("fail at the time limit, and the worker keeps its concurrency", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", "hang", "hang", "fine");
     const signals: AbortSignal[] = [];
@@ -53,7 +53,7 @@ describe("a worker's leases", LIMIT, () => {
     assert.equal((await g.outcome("a", 3)).text, "ok");
   });
 
-  it("abort the handler's signal when they are revoked", async () => {
+  it("abort the handler's signal when they are revoked", LIMIT, async () => {
     const g = await newGroup({ newest_by: "repo", stop_superseded: true });
     await g.publish("a", "old");
     let reason: unknown;
@@ -67,7 +67,7 @@ describe("a worker's leases", LIMIT, () => {
     assert.deepEqual(g.warnings, []);
   });
 
-  it("are not taken in advance before the first packet, and are returned when they wait in vain", async () => {
+  it("are not taken in advance before the first packet, and are returned when they wait in vain", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "quick");
     const stuck = gate();
@@ -85,7 +85,7 @@ describe("a worker's leases", LIMIT, () => {
     await working;
   });
 
-  it("survive a restart of the node, behind an address that is down", async () => {
+  it("survive a restart of the node, behind an address that is down", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "1", "2", "3");
     const client = new Client(["127.0.0.1:1", g.team.address]);
@@ -102,7 +102,7 @@ describe("a worker's leases", LIMIT, () => {
     assert.equal((await g.counts()).inFlight, 0);
   });
 
-  it("are settled after an outage that ends within the drain's timeout", async () => {
+  it("are settled after an outage that ends within the drain's timeout", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "");
     let restarted: Promise<void> | undefined;
@@ -118,7 +118,7 @@ describe("a worker's leases", LIMIT, () => {
     assert.equal((await g.outcome("a")).text, "once");
   });
 
-  it("move to an address that the worker has discovered", async () => {
+  it("move to an address that the worker has discovered", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "1", "2");
     const sockets: Socket[] = [];
@@ -137,7 +137,7 @@ describe("a worker's leases", LIMIT, () => {
     assert.deepEqual(seen, ["1@1", "2@1"]);
   });
 
-  it("are lost after their length without a node, and their packets run again", async () => {
+  it("are lost after their length without a node, and their packets run again", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "");
     const steps: string[] = [];

@@ -11,12 +11,12 @@ const MODULE = new URL("programs/handlers.js", import.meta.url);
 const NODE = new URL("../../src/node.js", import.meta.url);
 const POOL = new URL("../../src/pool.js", import.meta.url);
 
-describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
+describe("a pool", { concurrency: 3 }, () => {
   const newGroup = groups();
 
   for (const pool of [threads, processes]) {
     describe(`of ${pool.name}`, { concurrency: 1 }, () => {
-      it("passes on results, failures and next packets", async () => {
+      it("passes on results, failures and next packets", LIMIT, async () => {
         const g = await newGroup({ max_attempts: 2 });
         await g.publish("a", { text: "chain", metadata: { a: "b" } }, "dead", "bad cost");
         await g.client.work(g.name, pool(MODULE), g.until(6));
@@ -26,7 +26,7 @@ describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
         assert.notEqual((await g.outcome("a", 4)).text, `${process.pid}.0`);
       });
 
-      it("replaces a member that dies or spins", async () => {
+      it("replaces a member that dies or spins", LIMIT, async () => {
         const g = await newGroup({ max_attempts: 1 });
         await g.publish("a", "id", "id", "exit", "id", "spin", "id");
         await g.client.work(g.name, pool(MODULE), g.until(6, { timeLimitMs: 1500 }));
@@ -37,7 +37,7 @@ describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
         assert.equal(new Set([first!.text, second!.text, third!.text, ""]).size, 4);
       });
 
-      it("passes on live output and a revoked lease", async () => {
+      it("passes on live output and a revoked lease", LIMIT, async () => {
         const g = await newGroup();
         await g.publish("a", "await abort", "last abort");
         const working = g.client.work(g.name, pool(MODULE), g.until(1));
@@ -48,7 +48,7 @@ describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
         assert.equal((await g.outcome("a", 2)).text, "revoked: true");
       });
 
-      it("fails at the start if the handler cannot be loaded", async () => {
+      it("fails at the start if the handler cannot be loaded", LIMIT, async () => {
         const g = await newGroup();
         await assert.rejects(g.client.work(g.name, pool("./missing.js"), { concurrency: 2 }), { field: "handler", message: /missing\.js/ });
         await assert.rejects(g.client.work(g.name, pool(MODULE, { export: "typo" })), { message: /no function as "typo"/ });
@@ -56,14 +56,14 @@ describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
     });
   }
 
-  it("does not count the loading of a new member against the time limit", async () => {
+  it("does not count the loading of a new member against the time limit", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", "exit", "id");
     await g.client.work(g.name, threads(`${MODULE.href}?slow`), g.until(2, { timeLimitMs: 1000 }));
     assert.deepEqual(g.settled.map(({ outcome }) => outcome), ["retry", "done"]);
   });
 
-  it("starts its own program, also from a worker that runs with --eval", async () => {
+  it("starts its own program, also from a worker that runs with --eval", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "id");
     const script = `if (process.send) process.exit(1);
@@ -73,14 +73,14 @@ describe("a pool", { ...LIMIT, concurrency: 3 }, () => {
     assert.equal((await g.outcome("a")).state, "done");
   });
 
-  it("names the remedy if it was bundled", async () => {
+  it("names the remedy if it was bundled", LIMIT, async () => {
     const { outputFiles } = await build({ entryPoints: [fileURLToPath(POOL)], bundle: true, platform: "node", format: "esm", write: false });
     const bundle = (await import(`data:text/javascript,${encodeURIComponent(outputFiles[0]!.text)}`)) as { threads: typeof threads };
     assert.throws(() => bundle.threads(MODULE), /--external:waystation\/pool/);
   });
 
   for (const [method, name] of [["workBatch", "batch"], ["workAcross", "across"]] as const) {
-    it(`serves ${method}`, async () => {
+    it(`serves ${method}`, LIMIT, async () => {
       const g = await newGroup();
       await g.publish("a", "one", "dead", "three");
       await g.client[method](g.name, threads(MODULE, { export: name }), g.until(3));

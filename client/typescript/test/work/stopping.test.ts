@@ -32,8 +32,8 @@ it("a worker listens to signals only while it works, and only if it may", LIMIT,
   assert.deepEqual([...added, listeners() - before], [2, 0, 0]);
 });
 
-describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
-  it("finishes the running packet at SIGTERM, returns the others uncharged, and lets the process exit", async (t) => {
+describe("a stopping worker", { concurrency: 3 }, () => {
+  it("finishes the running packet at SIGTERM, returns the others uncharged, and lets the process exit", LIMIT, async (t) => {
     const g = await newGroup();
     await g.publish("a", "await SIGTERM", "a2", "a3");
     const { child, started, closed } = startWorker(t, g);
@@ -43,7 +43,7 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(2), ["a2@1", "a3@1"]);
   });
 
-  it("skips the wait at a second signal", async (t) => {
+  it("skips the wait at a second signal", LIMIT, async (t) => {
     const g = await newGroup();
     await g.publish("a", "hang");
     const { child, started, closed } = startWorker(t, g);
@@ -54,7 +54,7 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(1), ["hang@1"]);
   });
 
-  it("aborts a handler at the drain's timeout, and does not charge it", async () => {
+  it("aborts a handler at the drain's timeout, and does not charge it", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "hang");
     let signal: AbortSignal | undefined;
@@ -68,7 +68,7 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(1), ["hang@1"]);
   });
 
-  it("does not charge a handler that used the worker's own signal", async () => {
+  it("does not charge a handler that used the worker's own signal", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "a1");
     await g.client.work(g.name, () => {
@@ -78,7 +78,7 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(1), ["a1@1"]);
   });
 
-  it("releases its packets when the client is closed", async () => {
+  it("releases its packets when the client is closed", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "a1");
     await g.client.work(g.name, () => g.client.close());
@@ -86,13 +86,13 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     await assert.rejects(g.client.work(g.name, () => undefined), { code: "CLOSED" });
   });
 
-  it("says so if no node has ever answered", async () => {
+  it("says so if no node has ever answered", LIMIT, async () => {
     const stop = new AbortController();
     const working = new Client("127.0.0.1:1").work("g", () => undefined, { signal: stop.signal, onWarning: () => stop.abort() });
     await assert.rejects(working, { code: "UNAVAILABLE", message: /127\.0\.0\.1:1 cannot be reached/ });
   });
 
-  it("leaves no hanging child process behind when it is killed", async (t) => {
+  it("leaves no hanging child process behind when it is killed", LIMIT, async (t) => {
     const g = await newGroup();
     await g.publish("a", "spin, and say so");
     const { child, started, closed } = startWorker(t, g, "processes");
@@ -101,14 +101,14 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     await closed;
   });
 
-  it("loses its packet after the time limit if its event loop never runs again", async (t) => {
+  it("loses its packet after the time limit if its event loop never runs again", LIMIT, async (t) => {
     const g = await newGroup();
     await g.publish("a", "spin");
     const attempt = await startWorker(t, g, "limited").started; // on a busy machine, the first lease may expire unused
     assert.deepEqual(await g.remaining(1), [`spin@${attempt + 1}`]);
   });
 
-  it("is listed as busy while its event loop is blocked, and loses its packet once it is suspended", async (t) => {
+  it("is listed as busy while its event loop is blocked, and loses its packet once it is suspended", LIMIT, async (t) => {
     const g = await newGroup();
     await g.publish("a", "spin");
     const { child, started } = startWorker(t, g, "brief");
@@ -120,7 +120,7 @@ describe("a stopping worker", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(await g.remaining(1), [`spin@${attempt + 1}`]);
   });
 
-  it("runs a suspect packet alone, so that only the one that kills workers becomes a dead letter", async (t) => {
+  it("runs a suspect packet alone, so that only the one that kills workers becomes a dead letter", LIMIT, async (t) => {
     const g = await newGroup({ max_attempts: 2 });
     await g.publish("a", "crash");
     await g.publish("b", "harmless");

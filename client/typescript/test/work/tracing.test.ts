@@ -53,11 +53,11 @@ class Traced {
   }
 }
 
-describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
+describe("tracing", { concurrency: 3 }, () => {
   const newGroup = groups();
   const traced = async (settings?: object): Promise<Traced> => new Traced(await newGroup(settings));
 
-  it("puts the send, each attempt and the next step into one trace", async () => {
+  it("puts the send, each attempt and the next step into one trace", LIMIT, async () => {
     const t = await traced();
     const request = await t.inside(() => t.relay.publish(t.g.repo("a"), "größe", { id: "abc", kind: "first", metadata: { token: "secret" } }));
     const handler = async (packet: Packet): Promise<unknown> => {
@@ -88,7 +88,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(failureOf(rejected), [otel.SpanStatusCode.ERROR, "dead", "unknown schema"]);
   });
 
-  it("makes a span for each packet, however it is published", async () => {
+  it("makes a span for each packet, however it is published", LIMIT, async () => {
     const t = await traced();
     const repo = t.g.repo("a");
     let stored: string[] = [];
@@ -106,7 +106,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     assert.equal(t.spans("send")[4]?.attributes["messaging.waystation.duplicate"], true);
   });
 
-  it("ends the span of a refused packet with the error", async () => {
+  it("ends the span of a refused packet with the error", LIMIT, async () => {
     const t = await traced();
     await assert.rejects(t.relay.publishBatch(t.g.repo("a"), ["held back", { content: "refused by the client", kind: "k".repeat(100) }]));
     await assert.rejects(t.relay.publish(t.g.repo("a"), "refused by the node", { deliverAfterMs: BEYOND_RETENTION_MS }));
@@ -114,7 +114,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(t.spans("send").map((span) => failureOf(span).slice(0, 2)), Array(4).fill([otel.SpanStatusCode.ERROR, "invalid_argument"]));
   });
 
-  it("keeps the user's traceparent", async () => {
+  it("keeps the user's traceparent", LIMIT, async () => {
     const t = await traced();
     await t.relay.publish(t.g.repo("a"), "1", { traceparent: FOREIGN });
     const request = await t.inside(() => t.relay.publish(t.g.repo("a"), "2", { traceparent: FOREIGN }));
@@ -127,7 +127,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual(t.spans("process").map(parentOf), [FOREIGN_SPAN, FOREIGN_SPAN, undefined]);
   });
 
-  it("passes on an unsampled trace, and changes nothing without an SDK", async () => {
+  it("passes on an unsampled trace, and changes nothing without an SDK", LIMIT, async () => {
     const t = await traced();
     await t.g.team.client({ tracing: otel, tracerProvider: new BasicTracerProvider({ sampler: new AlwaysOffSampler() }) }).publish(t.g.repo("a"), "1");
     await t.g.team.client({ tracing: otel }).publish(t.g.repo("a"), "2");
@@ -137,7 +137,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     assert.throws(() => t.g.team.client({ tracing: otel, tracerProvider: {} as never }), /must be a TracerProvider/);
   });
 
-  it("links a batch to its packets, whose next packets stay in their own traces", async () => {
+  it("links a batch to its packets, whose next packets stay in their own traces", LIMIT, async () => {
     const t = await traced();
     await t.relay.publishBatch(t.g.repo("a"), ["1", "2"]);
     await t.relay.workBatch(t.g.name, (packets) => packets[1]?.next("3"), t.g.until(3));
@@ -146,7 +146,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     assert.equal(parentOf(next), sends[1]);
   });
 
-  it("marks a batch across repositories in which one packet fails", async () => {
+  it("marks a batch across repositories in which one packet fails", LIMIT, async () => {
     const t = await traced();
     for (const repo of ["a", "b"]) await t.relay.publish(t.g.repo(repo), repo);
     await t.relay.workAcross(t.g.name, () => ["fine", new Dead("no")], { ...t.g.until(2), size: 2, waitMs: 60_000 });
@@ -154,7 +154,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     assert.deepEqual([linksOf(batch)?.length, batch?.attributes["messaging.destination.name"], batch?.attributes["error.type"]], [2, undefined, "dead"]);
   });
 
-  it("ends the span of a handler that never returns", async () => {
+  it("ends the span of a handler that never returns", LIMIT, async () => {
     const t = await traced({ max_attempts: 1 });
     await t.g.publish("a", "x");
     await t.relay.work(t.g.name, () => never, t.g.until(1, { timeLimitMs: 50 }));
@@ -162,7 +162,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
   });
 
   for (const pool of [threads, processes]) {
-    it(`reaches into a pool of ${pool.name}, and survives a crash there`, async () => {
+    it(`reaches into a pool of ${pool.name}, and survives a crash there`, LIMIT, async () => {
       const t = await traced({ max_attempts: 1 });
       await t.g.publish("a", { text: "x", traceparent: FOREIGN });
       await t.relay.work(t.g.name, pool(new URL("programs/traced.js", import.meta.url)), t.g.until(2));
@@ -172,7 +172,7 @@ describe("tracing", { ...LIMIT, concurrency: 3 }, () => {
     });
   }
 
-  it("reads a traceparent as the SDK does", () => {
+  it("reads a traceparent as the SDK does", LIMIT, () => {
     const random = seeded(46);
     const starts = [FOREIGN, `${FOREIGN}-more`, `f1${FOREIGN.slice(2)}-more`, `00-${"0".repeat(31)}1-${"0".repeat(15)}1-00`];
     for (let i = 0; i < 20_000; i++) {

@@ -6,16 +6,16 @@ import { inspect } from "node:util";
 import { gzipSync } from "node:zlib";
 import { Client as FetchClient } from "../../src/index.js";
 import { Dead, HoldGroup, type Packet, Retry } from "../../src/node.js";
-import { BROKEN_GZIP, eventually, gate, groups, LIMIT } from "./support.js";
+import { BROKEN_GZIP, eventually, gate, groups, LIMIT, LONG } from "./support.js";
 
-describe("work", LIMIT, () => {
+describe("work", () => {
   const newGroup = groups();
 
   for (const transport of ["node:http", "fetch"]) {
-    it(`runs each repository in order, and no more handlers than allowed, over ${transport}`, async () => {
+    it(`runs each repository in order, and no more handlers than allowed, over ${transport}`, LIMIT, async () => {
       const g = await newGroup();
       const client = transport === "fetch" ? new FetchClient(g.team.address) : g.client;
-      const texts = Array.from({ length: 100 }, (_, i) => String(i));
+      const texts = Array.from({ length: LONG ? 100 : 25 }, (_, i) => String(i));
       const seen = new Map(["a", "b", "c", "d", "e"].map((repo) => [repo, [] as string[]]));
       for (const repo of seen.keys()) await g.publish(repo, ...texts);
       const running = new Set<string>();
@@ -28,20 +28,20 @@ describe("work", LIMIT, () => {
         await setImmediate();
         seen.get(packet.repo.slice(-1))!.push(packet.text);
         running.delete(packet.repo);
-      }, g.until(500, { concurrency: 3 }));
+      }, g.until(seen.size * texts.length, { concurrency: 3 }));
       assert.deepEqual(g.warnings, []);
       for (const list of seen.values()) assert.deepEqual(list, texts);
     });
   }
 
-  it("names its machine and process by default", async () => {
+  it("names its machine and process by default", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "");
     await g.client.work(g.name, async () => (await g.client.admin.listGroupWorkers(g.name)).workers[0]!.name, g.until(1));
     assert.equal((await g.outcome("a")).text.slice(0, -12), `${hostname().slice(0, 64)}-${process.pid}-`);
   });
 
-  it("shows the packet's fields, and decompresses its content", async () => {
+  it("shows the packet's fields, and decompresses its content", LIMIT, async () => {
     const g = await newGroup();
     const content = gzipSync("größer").toString("base64");
     await g.publish("ä ?", { content, content_encoding: "gzip", packet_id: "p", kind: "diff", priority: "high", cost: 7, metadata: { a: "b" } });
@@ -59,7 +59,7 @@ describe("work", LIMIT, () => {
     assert.doesNotMatch(inspect(packet, { depth: 9 }), /namespace/, "printing a packet must not print the client's settings");
   });
 
-  it("handles a packet of 8 MiB, and fails one that cannot be decompressed", async () => {
+  it("handles a packet of 8 MiB, and fails one that cannot be decompressed", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", { content: Buffer.alloc(8 << 20, 1).toString("base64") });
     await g.publish("b", BROKEN_GZIP);
@@ -68,7 +68,7 @@ describe("work", LIMIT, () => {
     assert.match((await g.outcome("b")).last_error!, /not valid gzip/);
   });
 
-  it("stores the handler's value as the result, or says why it cannot", async () => {
+  it("stores the handler's value as the result, or says why it cannot", LIMIT, async () => {
     const g = await newGroup();
     const values = ["text", new TextEncoder().encode("bytes"), { a: 1 }, undefined, new Uint8Array((1 << 20) + 1), 1n];
     await g.publish("a", ...values.map(() => ""));
@@ -79,7 +79,7 @@ describe("work", LIMIT, () => {
     assert.match((await g.outcome("a", 6)).last_error!, /not text, bytes or JSON/);
   });
 
-  it("charges only the packet that failed, and keeps the order", async () => {
+  it("charges only the packet that failed, and keeps the order", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 2 });
     await g.publish("a", "bug", "later", "dead", "fine");
     const seen: string[] = [];
@@ -98,7 +98,7 @@ describe("work", LIMIT, () => {
     assert.equal(g.warnings.length, 2, "only the unexpected error is worth a warning");
   });
 
-  it("fails a packet whose handler returns an error, or misspells an option of Retry", async () => {
+  it("fails a packet whose handler returns an error, or misspells an option of Retry", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", "returned", "typo");
     await g.client.work(g.name, ({ text }) => {
@@ -109,7 +109,7 @@ describe("work", LIMIT, () => {
     assert.match((await g.outcome("a", 2)).last_error!, /after: there is no such option: use afterMs/);
   });
 
-  it("does not charge a packet whose codec it lacks", async () => {
+  it("does not charge a packet whose codec it lacks", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 1 });
     await g.publish("a", { content: Buffer.from("28b52ffd200109000078", "hex").toString("base64"), content_encoding: "zstd" });
     await new FetchClient(g.team.address).work(g.name, () => undefined, g.until(1));
@@ -117,7 +117,7 @@ describe("work", LIMIT, () => {
     assert.deepEqual(g.warnings, [`packet ${g.repo("a")}#1 cannot be read`]);
   });
 
-  it("publishes next packets only with the attempt that succeeds", async () => {
+  it("publishes next packets only with the attempt that succeeds", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "first");
     const seen: string[] = [];
@@ -131,20 +131,20 @@ describe("work", LIMIT, () => {
     assert.deepEqual(seen, ["first  0", "first  0", "of attempt 2 summary 1"]);
   });
 
-  it("ends a chain that feeds itself", async () => {
+  it("ends a chain that feeds itself", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "");
     await g.client.work(g.name, (packet) => packet.next(""), g.until(17));
     assert.match((await g.outcome("a", 17)).last_error!, /depth 16/);
   });
 
-  it("refunds the budget by the reported cost", async () => {
+  it("refunds the budget by the reported cost", LIMIT, async () => {
     const g = await newGroup({ budget: 10, budget_period: "1h" });
     await g.publish("a", { cost: 10 }, { cost: 10 }, { cost: 10 });
     await g.client.work(g.name, (packet) => packet.setCost(0), g.until(3));
   });
 
-  it("sends live output while the handler runs, and all of it before the settlement", async () => {
+  it("sends live output while the handler runs, and all of it before the settlement", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "");
     const read = gate();
@@ -162,7 +162,7 @@ describe("work", LIMIT, () => {
     assert.equal(pieces.map(({ text, data }) => text ?? atob(data!)).join(""), `first ${"x".repeat(600_000)} last`);
   });
 
-  it("holds the group, and starts none of the packets that it has read ahead", async () => {
+  it("holds the group, and starts none of the packets that it has read ahead", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "a1", "a2");
     await g.publish("b", "b1", "b2");
@@ -181,14 +181,14 @@ describe("work", LIMIT, () => {
     assert.equal(calls, 2);
   });
 
-  it("describes the packets that a packet replaces", async () => {
+  it("describes the packets that a packet replaces", LIMIT, async () => {
     const g = await newGroup({ newest_by: "repo" });
     for (const base of ["1", "2", "3"]) await g.publish("a", { metadata: { base } });
     await g.client.work(g.name, (packet) => [packet.superseded, packet.supersededMetadata], g.until(1));
     assert.equal((await g.outcome("a", 3)).text, '[2,{"base":"1"}]');
   });
 
-  it("opens the breaker, returns its packets uncharged, and closes it after a trial", async () => {
+  it("opens the breaker, returns its packets uncharged, and closes it after a trial", LIMIT, async () => {
     const g = await newGroup({ max_attempts: 9 });
     await g.publish("a", "a1", "a2");
     await g.publish("b", "b1", "b2");
@@ -202,7 +202,7 @@ describe("work", LIMIT, () => {
     assert.equal(charged, 3);
   });
 
-  it("is listed with its open breaker, and can be stopped during the rest", async () => {
+  it("is listed with its open breaker, and can be stopped during the rest", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "a1");
     const working = g.client.work(g.name, () => Promise.reject(new Retry()), g.until(Infinity, { breaker: { failures: 1, restMs: 600_000 } }));
@@ -212,7 +212,7 @@ describe("work", LIMIT, () => {
     assert.deepEqual(await g.remaining(1), ["a1@2"]);
   });
 
-  it("asks for packets only after the warm-up, and describes itself", async () => {
+  it("asks for packets only after the warm-up, and describes itself", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "");
     const workers = async () => (await g.api<{ workers: Record<string, unknown>[] }>("GET", `/v1/groups/${g.name}/workers`)).workers;
@@ -226,7 +226,7 @@ describe("work", LIMIT, () => {
     await assert.rejects(g.client.work(g.name, look, { warmUp: () => Promise.reject(new Error("no model")) }), /no model/);
   });
 
-  it("starts slowly with one packet", async () => {
+  it("starts slowly with one packet", LIMIT, async () => {
     const g = await newGroup();
     for (const repo of "abcd") await g.publish(repo, "");
     const held: number[] = [];
@@ -234,7 +234,7 @@ describe("work", LIMIT, () => {
     assert.equal(held[0], 1);
   });
 
-  it("ends when it is empty, and survives a callback that throws", async () => {
+  it("ends when it is empty, and survives a callback that throws", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "1", "2");
     const onSettled = () => assert.fail("a bug in the callback");
@@ -243,7 +243,7 @@ describe("work", LIMIT, () => {
     assert.equal(g.warnings.length, 2);
   });
 
-  it("names a wrong argument, and a group that is missing or deleted", async () => {
+  it("names a wrong argument, and a group that is missing or deleted", LIMIT, async () => {
     const g = await newGroup();
     const work = (options: object, group = g.name) => g.client.work(group, () => undefined, options);
     await assert.rejects(work({ concurency: 2 }), { field: "concurency" });
