@@ -119,7 +119,7 @@ func passes(t *testing.T, args string) (stdout, stderr string) {
 	return stdout, stderr
 }
 
-// skipClusterIfShort skips a test that starts several nodes, which is slow in a race run.
+// skipClusterIfShort skips the calling test in short mode, because starting several nodes is slow under the race detector.
 func skipClusterIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -14,7 +14,7 @@ import (
 func TestPythonClient(t *testing.T)     { testClient(t, options.Python) }
 func TestTypeScriptClient(t *testing.T) { testClient(t, options.TypeScript) }
 
-// testClient sends and handles packets with a key and TLS, while the node is killed.
+// testClient checks that a client sends and handles packets although the node is killed during the test. The client uses a key and TLS.
 func testClient(t *testing.T, c options.Client) {
 	t.Parallel()
 	_, err := driver.Install(t.Context(), c)

@@ -1,5 +1,5 @@
-// Package atomicfile replaces files so that a reader, or a crash, finds either the old or the new content.
-// It uses the real disk. Use storage.ReplaceFile instead where tests must inject disk faults.
+// Package atomicfile replaces files atomically: a reader finds either the old or the new content, even after a crash. It
+// uses the real disk. Use storage.ReplaceFile instead where tests must inject disk faults.
 package atomicfile
 
 import (
@@ -19,7 +19,7 @@ type Options struct {
 	// Temp is the temporary file's path; the default is a new name in the target's folder. A fixed name suits a single
 	// writer, because the next write replaces a temporary file left by a crash.
 	Temp      string
-	Exclusive bool // fail if Temp exists
+	Exclusive bool // makes the write fail if the temporary file already exists
 	// NoSync skips all syncs, so the file may not survive a power loss. NoDirSync skips only the folder's sync.
 	NoSync, NoDirSync bool
 }
@@ -27,7 +27,7 @@ type Options struct {
 // Content is a function that writes the content of a new file.
 type Content func(*os.File) error
 
-// Bytes returns data as Content.
+// Bytes returns a Content function that writes the given bytes.
 func Bytes(data []byte) Content {
 	return func(f *os.File) error { _, err := f.Write(data); return err }
 }
@@ -47,7 +47,7 @@ func Write(path string, content Content, o Options) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// Stage writes the file that Options.Temp names, and does not rename it. A failure removes the file.
+// Stage writes the temporary file (Options.Temp), but does not rename it. If writing fails, Stage removes the file.
 func Stage(content Content, o Options) error {
 	flag := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	if o.Exclusive {
@@ -58,7 +58,7 @@ func Stage(content Content, o Options) error {
 		return err
 	}
 	if o.IgnoreUmask {
-		_ = f.Chmod(o.Mode) // some file systems have no permissions
+		_ = f.Chmod(o.Mode) // ignore the error, because some file systems have no permissions
 	}
 	if err = content(f); err == nil && !o.NoSync {
 		err = f.Sync()
@@ -76,7 +76,7 @@ func Replace(path string, content io.Reader, mode os.FileMode) error {
 	return err
 }
 
-// SyncDir makes the names in a folder durable, except on Windows, which cannot sync a folder.
+// SyncDir syncs a folder, so that its list of files survives a power loss. It does nothing on Windows, which cannot sync a folder.
 func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil

@@ -43,7 +43,7 @@ func TestLoopsWakeTogether(t *testing.T) {
 	})
 }
 
-// Sleep must report a canceled context even if there is no time to wait. Otherwise a loop around it might never end.
+// Sleep must report a canceled context even if the duration is 0. Otherwise a loop around it might never end.
 func TestSleepWithoutAWaitNoticesTheEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	testkit.Equal(t, "before the end", Sleep(ctx, 0), true)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Sleep waits for the given duration. It returns false if ctx ends first, or has already ended when there is no time to wait.
+// Sleep waits for the given duration, and returns false if ctx ends first. If the duration is 0 or less, it only checks ctx.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
@@ -81,7 +81,7 @@ type Backoff struct {
 	used     int
 }
 
-// Doubled returns Min doubled n times, and at most Max.
+// Doubled returns the delay after Min has been doubled n times. The result never exceeds Max.
 func (b Backoff) Doubled(n int) time.Duration {
 	if n = max(n, 0); b.Min <= b.Max>>n {
 		return b.Min << n

@@ -18,7 +18,7 @@ var ErrMissing = errors.New("no usable interpreter")
 
 // Env is a client's folder and the interpreter that runs it.
 type Env struct {
-	// Root is the checkout, and Dir the client's folder. Both are absolute.
+	// Root is the path of the checkout, and Dir is the path of the client's folder. Both paths are absolute.
 	Root, Dir string
 	// Interpreter is the path of Node.js, or of the virtual environment's Python. The file may not exist before Install.
 	Interpreter string
@@ -26,7 +26,7 @@ type Env struct {
 	steps []step
 }
 
-// Python finds Python 3.11 or later. After Install, Interpreter imports waystation from the sources.
+// Python finds Python 3.11 or later. Once Install has run, the interpreter imports the package waystation from the checkout.
 func Python(ctx context.Context) (*Env, error) {
 	inputs := []string{"pyproject.toml", "requirements-dev.txt", "src/*.pth", "src/*.py"} // even an editable install copies the files directly in src
 	return pythonEnv(ctx, "client/python", "waystation.celery, celery.bin.celery", inputs, []string{"-r", "requirements-dev.txt", "-e", "."})
@@ -70,7 +70,7 @@ func pythonEnv(ctx context.Context, folder, modules string, inputs []string, ins
 	return env, nil
 }
 
-// TypeScript finds Node.js 20 or later, and npm. After Install, the folder dist matches the sources.
+// TypeScript finds Node.js 20 or later, and npm. Env.Install then builds the client into the folder dist.
 func TypeScript(ctx context.Context) (*Env, error) {
 	env, err := nodeEnv(ctx, "client/typescript")
 	if err != nil {
@@ -89,7 +89,7 @@ func TypeScriptMCP(ctx context.Context) (*Env, error) {
 	return nodeEnv(ctx, "systemtest/clients/mcp/typescript")
 }
 
-// Console finds Node.js 20 or later, and npm. Install only installs the console's tools, because its build is committed.
+// Console finds Node.js 20 or later, and npm. Env.Install then installs the console's tools. It builds nothing, because the built files are in Git.
 func Console(ctx context.Context) (*Env, error) { return nodeEnv(ctx, "console") }
 
 func nodeEnv(ctx context.Context, folder string) (*Env, error) {

@@ -19,7 +19,7 @@ type step struct {
 	inputs   []string // patterns of files and folders
 	version  string   // the interpreter's version
 	output   string   // an optional path; the step also runs if this path does not exist
-	stamp    string   // the file with the digest of the last successful run
+	stamp    string   // the file that stores the digest of the inputs after a successful run
 }
 
 func (s step) run(ctx context.Context, dir string) error {
@@ -32,7 +32,7 @@ func (s step) run(ctx context.Context, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, s.output)); err == nil && bytes.Equal(last, digest) {
 		return nil
 	}
-	if err := os.RemoveAll(stamp); err != nil { // so that the step always runs again after a failure
+	if err := os.RemoveAll(stamp); err != nil { // remove the stamp first, so that a failed step is run again next time
 		return err
 	}
 	for _, args := range s.commands {

@@ -131,8 +131,8 @@ func ExplainTLS(text string, r Remedies) string {
 	return ""
 }
 
-// Get sends a GET request with the key and the given headers to a node's HTTP port. The proxy argument works like
-// http.Transport.Proxy. The caller must close the response's body, which also closes the connection.
+// Get sends a GET request to a node's HTTP port. The request carries the key and the given headers. The proxy argument
+// works like http.Transport.Proxy. The caller must close the response's body, which also closes the connection.
 func (c *Config) Get(ctx context.Context, addr, path string, header http.Header, proxy func(*http.Request) (*url.URL, error)) (*http.Response, error) {
 	transport, scheme := &http.Transport{Proxy: proxy, DisableKeepAlives: true, TLSClientConfig: c.TLSFor(addr)}, "http://"
 	if transport.TLSClientConfig != nil {

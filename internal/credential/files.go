@@ -37,7 +37,7 @@ func reread[T any](interval time.Duration, read func() (T, error), paths ...stri
 	}, err
 }
 
-// IsPipe reports whether a file cannot be read twice, like /dev/stdin or a shell's <(command).
+// IsPipe reports whether a file can be read only once. Examples are /dev/stdin and a shell's <(command).
 func IsPipe(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && !info.Mode().IsRegular()
@@ -56,9 +56,9 @@ func LoadTLS(ca, cert, key string) (*tls.Config, error) {
 	return c.TLS, err
 }
 
-// LoadTLS turns TLS on. ca is a PEM file with the CAs to trust; if it is empty, the system's CAs are
-// trusted. cert and key are the PEM files of a client certificate, or both empty. All are read again
-// for each connection, so a renewal needs no restart.
+// LoadTLS turns TLS on. ca is a PEM file with the CAs to trust; if it is empty, the system's CAs are trusted. cert and
+// key are the PEM files of a client certificate, or are both empty. All three files are read again for each connection,
+// so a renewal needs no restart.
 func (c *Config) LoadTLS(ca, cert, key string) (err error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	var roots func() *x509.CertPool

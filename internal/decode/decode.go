@@ -8,7 +8,7 @@ import (
 	"fmt"
 )
 
-// ErrShort is the error of a read beyond the end, and of [Decoder.Fail].
+// ErrShort is reported after a read beyond the end of the record, and after a call of [Decoder.Fail].
 var ErrShort = errors.New("unexpected end of data")
 
 // Decoder reads one record. After the first error every read returns zero, so callers check Err
@@ -19,7 +19,7 @@ type Decoder struct {
 	err error
 }
 
-// New returns a Decoder at the start of b.
+// New returns a Decoder that reads b from its first byte.
 func New(b []byte) Decoder { return Decoder{b: b} }
 
 // Err returns the first error.

@@ -17,7 +17,7 @@ func fixed[T any](r io.Reader, order binary.ByteOrder) (any, error) {
 	return v, err
 }
 
-// read makes the same read with the Decoder and with the standard library.
+// read performs one read operation twice: with the Decoder and with the standard library.
 func read(op byte, d *decode.Decoder, r *bytes.Reader) (got, want any, err error) {
 	switch op % 9 {
 	case 0:
@@ -56,7 +56,7 @@ func read(op byte, d *decode.Decoder, r *bytes.Reader) (got, want any, err error
 	return string(d.Bytes()), string(field), err
 }
 
-// FuzzDecoder compares any sequence of reads with the standard library's. From the first error on,
+// FuzzDecoder checks that any sequence of reads gives the same results as the standard library. After the first error,
 // every read must return zero.
 func FuzzDecoder(f *testing.F) {
 	valid := "\x07\x81\x01\x03abcdefghijklmnopqr\xac\x02\x02ok"

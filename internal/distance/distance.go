@@ -1,5 +1,5 @@
-// Package distance fits time limits to the round trip between two nodes. The limits in the code are
-// chosen for a local network, and Allow extends them.
+// Package distance adapts time limits to the round-trip time between two nodes. The limits in the code are chosen for a
+// local network, and Allow extends them.
 package distance
 
 import "time"
@@ -14,11 +14,11 @@ const (
 	spareRoundTrips = 4
 )
 
-// Far reports whether a node with this round trip is beyond the local network.
+// Far reports whether a round trip is so long that the node must be outside the local network.
 func Far(roundTrip time.Duration) bool { return roundTrip >= farFrom }
 
-// Allow returns the time limit for a node with this round trip, given the limit on a local network. It adds four round
-// trips, at most 2 s, or nothing if the node is not Far. Pass 0 for a round trip that is unknown.
+// Allow extends a time limit that was chosen for a local network. If the node is far (see Far), Allow adds four round
+// trips, but at most 2 s. Otherwise it adds nothing. Pass 0 if the round trip is unknown.
 func Allow(local, roundTrip time.Duration) time.Duration {
 	if !Far(roundTrip) {
 		return local

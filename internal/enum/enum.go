@@ -3,7 +3,7 @@ package enum
 
 import "fmt"
 
-// Name returns names[v]. A value without a name is written like kind(7).
+// Name returns names[v]. If v has no name, it returns the kind and the number, as in "kind(7)".
 func Name[T ~uint8 | ~int](v T, kind string, names []string) string {
 	if v >= 0 && int(v) < len(names) && names[v] != "" {
 		return names[v]

@@ -17,7 +17,7 @@ const (
 	// maxPatternBytes is well below the size limit of a stored error, so that a pattern ends before the place where
 	// a long error was cut. That place varies with the lengths of the numbers in the error.
 	maxPatternBytes = 240
-	// minHexIDBytes is the minimum length at which a word with only the letters a to f counts as an id, such as a commit hash.
+	// A word that has only the letters a to f counts as an id, such as a commit hash, if it is at least minHexIDBytes long.
 	minHexIDBytes = 7
 	// IDLen is the number of hexadecimal digits of an id.
 	IDLen = 16
@@ -53,13 +53,13 @@ func Pattern(text string) string {
 func isAlphanumeric(c byte) bool { return c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' }
 func isJoiner(c byte) bool       { return c == '-' || c == '_' || c == '.' }
 
-// ID returns the id of the group with a reason and a pattern.
+// ID computes the id of an error group from its reason and its pattern.
 func ID(reason, pattern string) string {
 	sum := sha256.Sum256([]byte(reason + " " + pattern))
 	return hex.EncodeToString(sum[:IDLen/2])
 }
 
-// Tally adds up error groups, by their ids.
+// Tally adds up the counts of error groups. Its keys are the groups' ids.
 type Tally map[string]*waystationv1.ErrorGroup
 
 // Add adds an error group's count to the tally. It may retain and modify g. A full tally ignores new groups.

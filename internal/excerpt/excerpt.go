@@ -1,5 +1,5 @@
-// Package excerpt shortens a long error text to its beginning and its end. Both matter: Go and Java
-// name the cause in the first line, Python and most build tools in the last.
+// Package excerpt shortens a long error text to its beginning and its end. Both matter: Go and Java name the cause in
+// the first line, while Python and most build tools name it in the last line.
 package excerpt
 
 import (
@@ -10,8 +10,8 @@ import (
 // gap stands for the omitted middle.
 const gap = " … "
 
-// Of shortens a text to valid UTF-8 within the byte limit, which must be at least 5. It removes the middle of the
-// text. Two thirds of the result are from the end, because a log usually ends with the failure.
+// Of shortens a text by removing its middle. The result is valid UTF-8 and fits the byte limit, which must be at least
+// 5. Two thirds of the result are from the end of the text, because a log usually ends with the failure.
 func Of(text string, limit int) string {
 	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) <= limit {
 		return text

@@ -4,8 +4,8 @@ package fifo
 
 import "slices"
 
-// Queue is a FIFO queue in a slice, whose memory it reuses. It keeps no reference to a removed item.
-// The zero value is an empty queue. A Queue is not safe for concurrent use.
+// Queue is a FIFO queue that stores its items in a slice and reuses the slice's memory. It keeps no reference to a
+// removed item. The zero value is an empty queue. A Queue is not safe for concurrent use.
 type Queue[T any] struct {
 	items []T // items[head:] are queued
 	head  int

@@ -14,5 +14,5 @@ func DiskFree(dir string) (int64, bool) {
 // DiskSize returns false, because the size of a file system is unknown on this system.
 func DiskSize(string) (int64, bool) { return 0, false }
 
-// FreeInodes returns -1: the number of files is not limited, or not known.
+// FreeInodes always returns -1 on this system, which means that the number of files is unlimited or unknown.
 func FreeInodes(string) int64 { return -1 }

@@ -14,20 +14,20 @@ import (
 
 const (
 	terminalPollInterval = 250 * time.Millisecond
-	// hangupWindow is the longest time between the closing of a terminal and its SIGHUP, in either order.
+	// hangupWindow is the longest expected time between the closing of a terminal and the resulting SIGHUP. Either event may be noticed first.
 	hangupWindow = 2 * time.Second
 )
 
 // Hangups distinguishes the two meanings of SIGHUP. If the terminal has closed, the signal is turned into a
 // SIGTERM. A SIGHUP from any other sender, such as a renewal hook or logrotate, does not end the process.
 type Hangups struct {
-	// C receives a value after each SIGHUP. Signals are merged while nobody receives.
+	// C receives a value after each SIGHUP. Further signals are dropped until that value has been read.
 	C <-chan struct{}
 	// Stop restores the signal's earlier handling. It may be called twice.
 	Stop func()
 }
 
-// WatchHangups handles SIGHUP until Stop.
+// WatchHangups handles SIGHUP until Hangups.Stop is called.
 func WatchHangups() Hangups {
 	attached := !signal.Ignored(syscall.SIGHUP) && hasTerminal() // under nohup, closing the terminal must not stop the process
 	signals, notify := make(chan os.Signal, 1), make(chan struct{}, 1)
@@ -77,5 +77,5 @@ func hasTerminal() bool {
 	if err == nil {
 		_ = tty.Close()
 	}
-	return err == nil || errors.Is(err, syscall.EMFILE) // without free descriptors, assume that the terminal still exists
+	return err == nil || errors.Is(err, syscall.EMFILE) // if the process has run out of file descriptors, assume that the terminal still exists
 }

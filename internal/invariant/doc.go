@@ -1,7 +1,6 @@
-// Package invariant breaks rules of docs/internals/replication.md on purpose, one at a time, to show that the
-// simulator detects each violation. Without the build tag planted, which no released binary has,
-// [Broken] is constantly false and the compiler removes the code that it guards. This file lists
-// the bugs.
+// Package invariant breaks rules of docs/internals/replication.md on purpose, one at a time, to show that the simulator
+// detects each violation. The bugs need the build tag "planted", which no released binary has. Without that tag,
+// [Broken] is always false, and the compiler removes the code that it guards. This file lists the bugs.
 package invariant
 
 // Bug names a deliberate violation of one rule.

@@ -1,5 +1,5 @@
-// Package lazy delays work that a package-level variable would do at every start of the program. Start-up time
-// matters because hooks run the program for each push and each edit.
+// Package lazy initializes package-level variables at their first use, instead of at every start of the program.
+// Start-up time matters because hooks run the program for each push and each edit.
 package lazy
 
 import (

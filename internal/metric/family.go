@@ -2,8 +2,8 @@ package metric
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Families declares the metrics of a collector that reads them together at each scrape. The collector
-// embeds it, and adds Collect.
+// Families declares metrics that one collector reads together at each scrape. The collector must embed Families and
+// implement Collect.
 type Families struct{ descs []*prometheus.Desc }
 
 // Gauge declares a gauge.
@@ -28,7 +28,7 @@ func (f *Families) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Family is one metric of Families.
+// Family is one metric that was declared through Families.
 type Family struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType

@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Set holds the metrics of one component, to register and unregister them together. The zero value
-// is empty. Only Unregister is safe for concurrent use.
+// Set holds the metrics of one component, so that they can be registered and unregistered together. The zero value is
+// empty. Only Unregister is safe for concurrent use.
 type Set struct {
 	all        []prometheus.Collector
 	unregister func() // nil until Register has succeeded
@@ -48,7 +48,7 @@ func (s *Set) Histogram(name, help string, buckets []float64) prometheus.Histogr
 	return Add(s, prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}))
 }
 
-// GaugeFunc adds a gauge that calls read at each scrape. labels are pairs of a name and a value.
+// GaugeFunc adds a gauge that gets its value from the callback at each scrape. The labels are given as alternating names and values.
 func (s *Set) GaugeFunc(name, help string, read func() float64, labels ...string) {
 	Add(s, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: fromPairs(labels)}, read))
 }
@@ -66,7 +66,7 @@ func fromPairs(pairs []string) prometheus.Labels {
 	return labels
 }
 
-// Register registers all metrics, or none if it returns an error.
+// Register registers all metrics of the set. If it returns an error, no metric stays registered.
 func (s *Set) Register(reg prometheus.Registerer) error {
 	// Never unregister a refused metric: the registry matches by name, and would remove another component's metric.
 	remove := func(registered []prometheus.Collector) {

@@ -23,7 +23,7 @@ func NewGroupDesc(names namespace.Names, name, help string, more ...string) Grou
 	return GroupDesc{prometheus.NewDesc(name, help, append([]string{"namespace", "group"}, more...), nil), names, len(more)}
 }
 
-// Group declares a metric with the labels namespace and group.
+// Group declares a metric that has the labels "namespace" and "group".
 func (f *Families) Group(names namespace.Names, name, help string) GroupDesc {
 	d := NewGroupDesc(names, name, help)
 	f.add(d.Desc)
@@ -48,7 +48,7 @@ func (d GroupDesc) labels(group string, more []string) (values []string, ok bool
 // SendFunc reports one sample for a consumer group. The last arguments are the values of any additional labels.
 type SendFunc func(value float64, group string, more ...string)
 
-// Gauge returns a collector that calls read at each scrape.
+// Gauge returns a collector that gets its samples from the callback at each scrape.
 func (d GroupDesc) Gauge(read func(SendFunc)) prometheus.Collector { return &groupGauge{d, read} }
 
 type groupGauge struct {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// errSilent has the prefix of gRPC's connection errors, because callers must treat it as a connection error.
+// errSilent begins with the same text as gRPC's connection errors, because callers must treat it as a connection error.
 var errSilent = status.Error(codes.Unavailable, "connection error: the node has stopped answering, while other nodes answer")
 
 // DialOptions calls Add, and returns gRPC options for connecting to addr. With these options, calls fail with

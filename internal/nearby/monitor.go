@@ -50,8 +50,8 @@ type Monitor struct {
 	changed       chan struct{}
 }
 
-// New returns a monitor of the given addresses. dial returns the options of a connection for probes. The caller must
-// call Close.
+// New returns a monitor of the given addresses. The callback supplies the gRPC options for the connections that carry
+// the probes. The caller must call Close.
 func New(given []string, dial func(addr string) []grpc.DialOption) *Monitor {
 	m := &Monitor{dial: dial, changed: make(chan struct{})}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -90,7 +90,7 @@ func (m *Monitor) find(addr string) *node {
 	return nil
 }
 
-// Start begins to measure. Later calls do nothing.
+// Start starts probing the nodes. Calling it again does nothing.
 func (m *Monitor) Start() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,7 +122,7 @@ func (m *Monitor) Await(ctx context.Context, usual string) {
 	}
 }
 
-// pendingMeasurement returns the longest time that Await should wait for the next probe result. It is not positive if Await can return.
+// pendingMeasurement returns how long Await should wait for the next probe result. A duration of 0 or less means that Await need not wait.
 func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -204,7 +204,7 @@ func (m *Monitor) Candidates() (addrs []string) {
 	return addrs
 }
 
-// Avoid reports that the node at addr has failed a call. Pick prefers any other node for a few seconds.
+// Avoid records that a call to the node at addr has failed. For the next few seconds, Pick prefers any other node.
 func (m *Monitor) Avoid(addr string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -213,7 +213,7 @@ func (m *Monitor) Avoid(addr string) {
 		n.sent.Store(true) // mark the node as in use, so that it is probed
 	}
 	for _, n := range m.nodes {
-		n.failures = 0 // reset the back-off of the probes, because the client may need a failed node now
+		n.failures = 0 // reset the probes' back-off, because the client may now need a node that failed earlier
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 	// Each node is measured firstSamples times. A node that seems far is measured certainSamples times, because a
 	// busy machine can inflate round trips.
 	firstSamples, certainSamples = 3, 10
-	// assumedRoundTrip applies to a node that has never answered.
+	// assumedRoundTrip is used as the round trip of a node that has never answered.
 	assumedRoundTrip = 250 * time.Millisecond
 )
 
@@ -37,7 +37,7 @@ type node struct {
 	trusted bool
 
 	openCalls   atomic.Int32
-	sent, heard atomic.Bool // a call has sent or received a message since the last tick
+	sent, heard atomic.Bool // whether a call has sent, or has received, a message since the last tick
 	life        atomic.Pointer[life]
 
 	state      state
@@ -51,8 +51,8 @@ type node struct {
 	probing      bool
 	askedAt      time.Time     // when the last probe began
 	probedAt     time.Time     // when the last probe ended
-	answeredAt   time.Time     // when a call was last answered, or the last answered probe began
-	active       bool          // a call has sent or received a message since the last probe began
+	answeredAt   time.Time     // when a call last got an answer, or the start time of the last probe that got an answer
+	active       bool          // true if a call has sent or received a message since the last probe began
 	waited       time.Duration // how long the current probe has been unanswered
 	waitingSince time.Time
 }

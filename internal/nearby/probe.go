@@ -15,7 +15,7 @@ import (
 
 const (
 	probeTimeout = 3 * time.Second
-	// idleTimeout closes the connection to a node that is no longer probed.
+	// idleTimeout is the time after which an unused probe connection is closed.
 	idleTimeout = 10 * time.Second
 )
 
@@ -50,8 +50,8 @@ func (m *Monitor) onTick() {
 	}
 }
 
-// findWitness declares n silent if another node has answered while n has not. Only probes that began after the
-// probe of n count, because congestion on the client's own link delays all probes equally. findWitness also probes
+// findWitness declares n silent if another node has answered while n has not. An answer counts only if its probe began
+// after the probe of n, because congestion on the client's own link delays all probes equally. findWitness also probes
 // the other nodes, so that the client knows a working node in time, even if n's neighbours have failed too.
 func (m *Monitor) findWitness(n *node, now time.Time) {
 	answered := func(o *node) bool { return o.answeredAt.After(n.waitingSince) && !o.overdue() }
@@ -147,7 +147,7 @@ func (p *prober) check(ctx context.Context) probeResult {
 	case resp.GetStatus() == healthv1.HealthCheckResponse_NOT_SERVING:
 		return probeResult{state: unready, roundTrip: time.Since(begin)}
 	}
-	return probeResult{state: serving, roundTrip: time.Since(begin)} // a proxy may refuse the check, but a refusal also shows that it is reachable
+	return probeResult{state: serving, roundTrip: time.Since(begin)} // a proxy may refuse the check, but any answer shows that the address is reachable
 }
 
 // connect waits for the handshake, which must not count as part of the round trip.

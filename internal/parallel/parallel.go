@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// Each calls f for all items at once, and returns the results in the items' order.
+// Each calls f concurrently for each item, and returns the results in the order of the items.
 func Each[T, R any](items []T, f func(T) R) []R {
 	return Times(len(items), func(i int) R { return f(items[i]) })
 }

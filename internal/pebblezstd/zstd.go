@@ -1,6 +1,6 @@
-// Package zstd replaces github.com/DataDog/zstd in builds from a checkout, because that library's C code takes
-// about a minute to compile. It implements in Go the functions that Pebble imports. A node never calls them,
-// because its tables use Snappy, so they are not tuned. docs/internals/releasing.md has the alternatives.
+// Package zstd replaces github.com/DataDog/zstd in builds from a checkout, because that library's C code takes about a
+// minute to compile. It has Go versions of the functions that Pebble imports. They are not tuned, because a node uses
+// Snappy and never calls them. docs/internals/releasing.md has the alternatives.
 package zstd
 
 import "github.com/klauspost/compress/zstd"

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxFileBytes is far above a system's bundle of CAs, which has about 200 KiB.
+	// maxFileBytes limits a file's size. It is far larger than a system's CA bundle, which has about 200 KiB.
 	maxFileBytes = 4 << 20
 	encryptedKey = "ENCRYPTED PRIVATE KEY"
 	wantPair     = "want a certificate and its key, both as PEM"

@@ -16,7 +16,7 @@ import (
 	"unicode/utf16"
 )
 
-// issued holds a certificate and its key, both parsed and as PEM text.
+// issued holds a certificate and its key. Each is stored in parsed form and as PEM text.
 type issued struct {
 	*x509.Certificate
 	signer    ed25519.PrivateKey
@@ -61,7 +61,7 @@ func asUTF16(text string) string {
 	return string(out)
 }
 
-// forms has functions that change a PEM file in the ways that saving or pasting it can.
+// Each function in forms imitates a change that can happen when a PEM file is saved or pasted.
 var forms = map[string]func(string) string{
 	"as it is":            func(s string) string { return s },
 	"byte order mark":     func(s string) string { return "\ufeff" + s },
@@ -150,7 +150,7 @@ func TestBundleMayHaveACAWithANegativeSerialNumber(t *testing.T) {
 	}
 }
 
-// With any text around a certificate, decode must return the certificate or an error.
+// Whatever text surrounds a certificate, decode must either return the certificate or fail.
 func FuzzDecode(f *testing.F) {
 	a := issue(f, "a", nil)
 	for _, seed := range []string{"", "\ufeff", "-----BEGIN X-----", "-----END CERTIFICATE-----", "#", a.key} {

@@ -8,8 +8,8 @@ import (
 // quotes includes typographic quotation marks, because word processors and chat programs insert them.
 const quotes = "\"'`“”„‘’"
 
-// Quoted reports whether a text begins and ends with a quotation mark. Such marks remain in a value if no shell
-// removes them, as with `docker run --env-file`, or with single quotes in cmd.exe.
+// Quoted reports whether a text begins and ends with a quotation mark. Such marks remain in a value if no shell removes
+// them. For example, `docker run --env-file` keeps all quotes, and cmd.exe keeps single quotes.
 func Quoted(text string) bool {
 	first, n := utf8.DecodeRuneInString(text)
 	last, _ := utf8.DecodeLastRuneInString(text[n:])

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// wordPart is a piece of a shell word: quoted text, an escaped character, or a plain one.
+// wordPart matches one piece of a shell word: quoted text, an escaped character, or a plain character.
 const wordPart = `'[^']*'|\\.|[^'\\ \x60]`
 
 var (
@@ -19,8 +19,8 @@ var (
 	})
 )
 
-// InNamespace adds a flag, " --namespace NAME" or "", to a suggested command. It inserts the flag before any "--", because
-// later words are not parsed as flags. A command that already has --namespace or --cluster is returned unchanged.
+// InNamespace adds a flag to a suggested command. The flag is either " --namespace NAME" or empty. It is inserted before any
+// "--", because later words are not parsed as flags. A command that already has --namespace or --cluster is returned unchanged.
 func InNamespace(command, flag string) string {
 	if command == "" || flag == "" {
 		return command

@@ -1,4 +1,4 @@
-// Package shell writes the shell commands that messages suggest: it quotes their words, and adds their namespace.
+// Package shell formats the shell commands that are suggested in messages. It quotes their words, and adds the --namespace flag.
 package shell
 
 import (

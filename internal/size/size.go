@@ -1,4 +1,4 @@
-// Package size reads and writes numbers of bytes with a unit.
+// Package size parses and formats byte sizes that have a unit, such as 8MiB.
 package size
 
 import (

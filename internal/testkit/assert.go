@@ -25,7 +25,7 @@ func Equal[T any](t testing.TB, what string, got, want T) {
 	}
 }
 
-// Prints marks the test as failed unless the values, printed with spaces between them, equal the expected text.
+// Prints joins the values with spaces, and marks the test as failed if the result differs from the expected text.
 func Prints(t testing.TB, what, want string, got ...any) {
 	t.Helper()
 	if text := strings.TrimSpace(fmt.Sprintln(got...)); text != want {

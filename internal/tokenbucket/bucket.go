@@ -43,7 +43,7 @@ func (b *Bucket) Rate() float64 { return b.rate }
 // Capacity returns the number of tokens in a full bucket.
 func (b *Bucket) Capacity() float64 { return b.capacity }
 
-// Tokens returns the available tokens. A debt is negative.
+// Tokens returns the number of available tokens. The number is negative if the bucket is in debt.
 func (b *Bucket) Tokens(now time.Time) float64 {
 	b.refill(now)
 	return b.tokens
@@ -61,7 +61,7 @@ func (b *Bucket) Until(n float64, now time.Time) time.Duration {
 	return math.MaxInt64
 }
 
-// Take removes n tokens, even if that leaves a debt. A negative n returns unused tokens.
+// Take removes n tokens, even if that leaves a debt. Pass a negative n to put unused tokens back.
 func (b *Bucket) Take(n float64, now time.Time) {
 	if b.Limited() {
 		b.tokens = min(b.Tokens(now)-n, b.capacity)

@@ -14,7 +14,7 @@ import (
 type goal struct {
 	setting
 	title string
-	// target is the minimum ratio. For a latency goal it is the time allowed in addition to a synced write, in ms.
+	// target is the minimum ratio that meets the goal. For a latency goal, it is the number of ms by which the latency may exceed a synced write.
 	target float64
 	judge  func(g goal, ours *row, m *measured) verdict
 	// rival is set if JetStream runs the load too.
@@ -27,7 +27,7 @@ type verdict struct {
 	met                 bool
 }
 
-// manyRepos is the baseline for the load that uses only one repository.
+// manyRepos is a load with many repositories. The single-repository load is compared with it.
 var manyRepos = setting{workers: true, nodes: 1, size: kib}
 
 var goals = []goal{

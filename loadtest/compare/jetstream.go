@@ -35,7 +35,7 @@ func (o *options) candidates(s setting, fsync bool) (all []load.Settings) {
 	switch {
 	case len(changes) > 0:
 	case o.goals && s.nodes > 1:
-		// In this case and the next, the fastest setting needs extra application code, so also measure without that setting.
+		// In this case and the next, the fastest setting needs extra application code. So JetStream is also measured without that setting.
 		changes = []string{"", "compress=none"}
 	case o.goals && s == manyRepos:
 		changes = []string{"", "ack=1"}
@@ -60,8 +60,7 @@ func (o *options) candidates(s setting, fsync bool) (all []load.Settings) {
 	return all
 }
 
-// bestSettings returns the settings that were fastest on two cores. docs/internals/measuring.md has
-// the figures.
+// bestSettings returns the settings that were fastest on two cores. docs/internals/measuring.md lists the measurements.
 func bestSettings(s setting, fsync bool) load.Settings {
 	best := load.Settings{Method: load.Fast, Streams: streamsFor(s, fsync), AsyncPersist: true}
 	if s.workers {

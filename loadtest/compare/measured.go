@@ -26,7 +26,7 @@ func (m *measured) disk() disk.Speed {
 	}
 }
 
-// of returns a system's measured rows under a load.
+// of returns the rows that were measured for the given system and load.
 func (m *measured) of(s setting, system string) []*row {
 	return slices.DeleteFunc(slices.Clone(m.rows), func(r *row) bool { return r.setting != s || r.system != system || len(r.results) == 0 })
 }
@@ -69,7 +69,7 @@ func (r *row) gainOver(other *row) float64 {
 	return r.figure()/other.figure() - 1
 }
 
-// saturated is the utilisation of the cores or the disk at which that resource counts as a row's bottleneck.
+// The CPU or the disk counts as a row's bottleneck if its utilisation reaches this fraction.
 const saturated = 0.9
 
 // busy returns the median share of all cores that were busy, or 0 if it is unknown.

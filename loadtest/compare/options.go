@@ -16,14 +16,14 @@ import (
 type options struct {
 	// loadtest is the path of Waystation's load test binary. build is its version, for the report.
 	loadtest, build string
-	// before is the path of an earlier build's load test program, or empty.
+	// before is the path of the load test program from an earlier build. It may be empty.
 	before string
-	// data is the folder for both systems' files, or empty for the temporary folder.
+	// data is the folder in which both systems store their files. If it is empty, the temporary folder is used.
 	data string
 	// sourceDir is the folder whose files are sent as packets. They are loaded into the source field only if a row needs them.
 	sourceDir string
 	source    *workload.Source
-	// goals selects the fixed loads in goals.go instead of the loads for each packet size.
+	// If goals is true, the fixed loads in goals.go are run, instead of the loads for each packet size.
 	goals    bool
 	rounds   int
 	warmup   time.Duration
@@ -35,7 +35,7 @@ type options struct {
 	only *regexp.Regexp
 	// streams is the number of JetStream streams; with 0, streamsFor chooses.
 	streams int
-	// variants lists changes of JetStream's best settings. The variants are measured instead of the best settings.
+	// Each element of variants is a change to JetStream's best settings. If there are variants, they are measured instead of the best settings.
 	variants []string
 }
 
@@ -43,7 +43,7 @@ type options struct {
 const (
 	repos       = 1000
 	connections = 8
-	// seed gives every run the same packets.
+	// seed is fixed, so that every run sends the same packets.
 	seed = 1
 )
 

@@ -154,7 +154,7 @@ func (f *fakeRelay) ReadPackets(_ context.Context, repo string, from uint64, lim
 	return page, all[len(all)-1].Sequence, nil
 }
 
-// evaluated returns the result of a scenario that finds no violations.
+// evaluated evaluates a scenario and returns its result. The scenario must not report violations.
 func evaluated(s scenario) *report.Scenario {
 	result := &report.Scenario{}
 	s.evaluate(result, nil)

@@ -39,7 +39,7 @@ type outageTracker struct {
 type outage struct {
 	description string
 	at          time.Duration
-	// missing holds the partitions without a receipt since the fault. The recovery time is recorded when the set becomes empty.
+	// missing holds the partitions that have sent no receipt since the fault. The recovery time is recorded when the set becomes empty.
 	missing  map[int]bool
 	recovery time.Duration
 	// alone is set if no other fault overlapped with this one or its recovery.

@@ -179,7 +179,7 @@ func (r *testRun) recordUsage(before *report.Usage) {
 	}
 }
 
-// recordWholeRun uses the whole run as the measured period, for a scenario without a warm-up.
+// recordWholeRun records the whole run as the measured period. Scenarios that have no warm-up call it.
 func (r *testRun) recordWholeRun(before *report.Usage, begin time.Duration) {
 	r.recordUsage(before)
 	live := r.verifier.Live()

@@ -50,7 +50,7 @@ func (s *progressDisplay) printAbove(text string) {
 	}
 }
 
-// Write writes the output of another process as permanent lines.
+// Write prints the output of another process above the progress line, where it is not overwritten.
 func (s *progressDisplay) Write(text []byte) (int, error) {
 	s.printAbove(strings.TrimSuffix(string(text), "\n"))
 	return len(text), nil

@@ -122,7 +122,7 @@ func (p *publisher) sendAll(ctx context.Context, free []*sendSlot, begin time.Du
 	if p.rate > 0 {
 		ahead = 0 // the next packet may be due much later
 	}
-	// A packet that is counted as sent must not be canceled by the end of the load.
+	// Once a packet is counted as sent, it must not be canceled when the load ends.
 	sending := context.WithoutCancel(ctx)
 	for drawn := 0; sent < len(free); sent++ {
 		due := p.waitUntilDue(ctx, begin, n+sent)

@@ -25,7 +25,7 @@ func (t *rateHistory) record(at time.Duration) {
 	}
 }
 
-// rate returns the events per second in the steps [first, last).
+// rate returns the events per second from the step with index first up to, but not including, the step with index last.
 func (t *rateHistory) rate(first, last int) float64 {
 	var n int64
 	for i := first; i < last && i < len(t.steps); i++ {

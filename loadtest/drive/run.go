@@ -237,12 +237,12 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 // dialSender retries until ctx ends, because a target that was started together with the load test
 // may not be listening yet.
 func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
-	// The slots limit the packets in flight, resends included, so the client's window is never full.
+	// The client's window is never full, because the send slots already limit all packets in flight, including resends.
 	opts := []client.Option{
 		client.WithConnections(r.o.Connections), client.WithWindow(2 * r.o.Window), client.WithWindowBytes(2 * maxInFlightBytes),
 		client.WithObserver(client.Observer{OnRefused: r.refusals.record}),
 	}
-	if r.cfg.Driver == nil { // a driver process uses this producer name itself, and needs its first epoch
+	if r.cfg.Driver == nil { // if there is a driver process, leave the producer name to it, because it needs the producer's first epoch
 		opts = append(opts, client.WithProducer(r.names.producer()))
 	}
 	var refused error

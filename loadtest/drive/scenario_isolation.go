@@ -35,8 +35,7 @@ type isolationScenario struct {
 	loadCtx context.Context
 	endLoad context.CancelFunc
 
-	// failures holds the deliveries of the failing repository that wait for the response to their settlement. Its keys are
-	// of type deliveryKey.
+	// failures holds the failing repository's deliveries until their settlements are answered. Its keys are of type deliveryKey.
 	failures sync.Map
 }
 
@@ -81,7 +80,7 @@ func (s *isolationScenario) disturbedAt(at time.Duration) bool {
 	return phase >= 0 && phase%2 == 1
 }
 
-// redirect sends some packets to the faulty repositories in odd phases, and none in even phases.
+// redirect sends some packets to the faulty repositories during odd-numbered phases. In the other phases, those repositories get no packets.
 func (s *isolationScenario) redirect(repo int) int {
 	if repo >= s.stuck {
 		// The repositories before the faulty ones get these packets too. There may be fewer than three.

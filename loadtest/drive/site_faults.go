@@ -26,7 +26,7 @@ type episode struct {
 	name        string
 	begin       time.Duration
 	longestWait time.Duration
-	// before and after hold the counters from before the fault and from after the recovery.
+	// The field `before` holds the counters before the fault. The field `after` holds them after the recovery.
 	before, after siteCounts
 	// The recovery times are measured from the end of the fault.
 	recovery

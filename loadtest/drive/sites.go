@@ -23,9 +23,9 @@ type sitesScenario struct {
 	links []options.Link
 	fleet *fleet.Fleet
 
-	// before and after hold the counters at the start and at the end of the measured period.
+	// The fields `before` and `after` hold the counters at the start and at the end of the measured period.
 	before, after siteCounts
-	// last is the cluster's recovery after the end of the load.
+	// last records how the cluster recovered after the load had ended.
 	last recovery
 
 	mu sync.Mutex
@@ -35,7 +35,7 @@ type sitesScenario struct {
 	episodes   []*episode
 }
 
-// siteCounts are counters since the nodes' start.
+// siteCounts holds totals that are counted from the start of the nodes.
 type siteCounts struct {
 	elections, transfers int
 	charged, redelivered int64
@@ -132,7 +132,7 @@ func (s *sitesScenario) recordReceipt(repo int, due, wait time.Duration) {
 	}
 }
 
-// finish waits for the sites that have fallen behind the load. s may be nil.
+// finish waits until the replicas in all sites have caught up after the load. It does nothing if s is nil.
 func (s *sitesScenario) finish(ctx context.Context) {
 	if s != nil {
 		s.r.setPhase("waiting for the sites")
@@ -169,7 +169,7 @@ func (c *siteCounts) setFigures(result *report.Scenario, prefix string) {
 	result.Set(prefix+"redelivered", float64(c.redelivered))
 }
 
-// maxLinkLateness is the excess round trip above which the report warns of a busy machine. An idle machine adds about 0.4 ms.
+// If a round trip exceeds its configured time by more than maxLinkLateness, the report warns of a busy machine. An idle machine adds about 0.4 ms.
 const maxLinkLateness = 4 * time.Millisecond
 
 func (s *sitesScenario) reportLinks(result *report.Scenario) {
@@ -189,7 +189,7 @@ func (s *sitesScenario) reportLinks(result *report.Scenario) {
 	}
 }
 
-// minReceipts is the number of receipts that a repository needs for its median latency to be reported.
+// A repository's median latency is reported only if the repository has at least minReceipts receipts.
 const minReceipts = 5
 
 func (s *sitesScenario) reportReceipts(result *report.Scenario) {

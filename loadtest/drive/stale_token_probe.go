@@ -14,7 +14,7 @@ type staleTokenProbe struct {
 	raw    *rawClient
 	group  string
 	nextAt atomic.Int64
-	// attempts counts the answered settlements with an old token.
+	// attempts counts the settlements that were sent with an old lease token and got an answer.
 	attempts atomic.Int64
 }
 

@@ -27,7 +27,7 @@ type workerHandler struct {
 	wasFailure func(repo int, number, token uint64) bool
 	// foreign counts the packets of other senders that the test's consumer group received.
 	foreign atomic.Int64
-	// redelivered counts repeated deliveries. charged counts the deliveries after a failure that used up one of the packet's attempts.
+	// redelivered counts repeated deliveries. charged counts the deliveries whose attempt number is above 1.
 	redelivered, charged atomic.Int64
 	// refused counts the settlements that were not accepted. lastRefusal is the latest reason.
 	refused     atomic.Int64

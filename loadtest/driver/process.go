@@ -95,7 +95,7 @@ type process struct {
 
 const (
 	startTimeout = time.Minute
-	// exitTimeout is how long a process may take to exit after it was asked to.
+	// exitTimeout is how long a process may take to exit after it was asked to stop.
 	exitTimeout = 30 * time.Second
 )
 

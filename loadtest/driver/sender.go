@@ -103,7 +103,7 @@ func (s *Sender) recordReceipt(m *message) error {
 		return fmt.Errorf("a second result for packet %d", m.Ref)
 	}
 	done(client.Receipt{Sequence: m.Sequence, Duplicate: m.Duplicate}, m.err())
-	s.forget(m.Ref) // this follows the callback, so that Flush waits for the callback too
+	s.forget(m.Ref) // forget the packet only after the callback, so that Flush also waits for the callback
 	return nil
 }
 

@@ -34,7 +34,7 @@ func (n *namespaceNetwork) makeBridges() error {
 	return runIP(nil, append(lines, n.allNeighbours(senders)...)...)
 }
 
-// tapQueue is the number of frames that wait in a tap while this process is busy.
+// tapQueue is the maximum number of frames that can wait in a tap device while this process is busy.
 const tapQueue = 10_000
 
 func (n *namespaceNetwork) connectSites() error {

@@ -28,7 +28,7 @@ type Config struct {
 	Network Network
 	// Geography determines the nodes' zones. It must be the value that was passed to NewNetwork.
 	Geography Geography
-	// Admin has the credentials that satisfy Spec.Security.
+	// Admin holds the credentials for calling nodes that are secured as Spec.Security says.
 	Admin credential.Config
 	// RemoveNodes removes the going nodes from the cluster; stay is the number of remaining nodes.
 	// It returns when they are no longer members. It does not stop their processes.

@@ -33,7 +33,7 @@ type Network interface {
 	Close() error
 }
 
-// Site is a node's place in its network.
+// Site describes where a node runs in its network, including its addresses.
 type Site struct {
 	Addresses Addresses
 	// GossipKeyFile is set for nodes in network namespaces, which do not listen on loopback.
@@ -59,7 +59,7 @@ func NewNetwork(dir string, g Geography) (Network, string, error) {
 	return n, "in separate network namespaces", nil
 }
 
-// namespacePath returns the name by which other processes can open a namespace, or "" for nil.
+// namespacePath returns the path by which other processes can open a network namespace. It returns "" if the file is nil.
 func namespacePath(file *os.File) string {
 	if file == nil {
 		return ""

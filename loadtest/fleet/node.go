@@ -34,7 +34,7 @@ type Node struct {
 	died    chan error // receives the reason for an unexpected exit, unless the channel is full
 
 	usageMu    sync.Mutex   // guards the fields below; separate from mu, so that Usage works during a fault
-	usage      report.Usage // the resource use of the node's processes that have exited
+	usage      report.Usage // the total resource use of this node's earlier processes, which have exited
 	runningPID int          // the process not yet included in usage, or 0
 }
 

@@ -28,7 +28,7 @@ func (f *Fleet) RestartLast(ctx context.Context) error {
 	return n.start(ctx)
 }
 
-// KillAll kills all nodes. They stay down until RestartKilled.
+// KillAll kills all nodes. They stay down until RestartKilled is called.
 func (f *Fleet) KillAll() {
 	parallel.Each(f.list(), func(n *Node) error { return n.ifUp(func() error { n.kill(); return nil }) })
 }

@@ -175,7 +175,7 @@ func eachDatagram(u *net.UDPConn, do func(data []byte, at netip.AddrPort)) {
 	}
 }
 
-// forwardDatagram forwards another node's UDP datagram to the node.
+// forwardDatagram forwards a UDP datagram from another node to the node behind this proxy.
 func (p *proxy) forwardDatagram(data []byte, at netip.AddrPort) {
 	from, known := p.network.nodeAt(at)
 	if !known {

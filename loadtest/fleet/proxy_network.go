@@ -19,7 +19,7 @@ type proxyNetwork struct {
 	cancel context.CancelFunc
 	gate   *trafficGate
 	wg     sync.WaitGroup
-	// geography slows the traffic between nodes. The senders reach each node directly.
+	// geography determines the delays between nodes. The senders' traffic is not delayed, because it reaches each node directly.
 	geography Geography
 
 	mu               sync.Mutex
@@ -111,8 +111,8 @@ func (n *proxyNetwork) closeTracked(c io.Closer) {
 // portTries limits the search for a port that is free for both TCP and UDP.
 const portTries = 20
 
-// listenTCPAndUDP listens on one free loopback port with both protocols. A port from freeport may be busy for a
-// moment, because a starting child process can hold a copy of the socket with which freeport tested the port.
+// listenTCPAndUDP listens on one free loopback port with both protocols. A port from freeport may be busy for a moment,
+// because freeport tests the port with a socket, and a child process that is just starting can hold a copy of that socket.
 func listenTCPAndUDP() (net.Listener, *net.UDPConn, error) {
 	for try := 1; ; try++ {
 		l, err := net.Listen("tcp", "127.0.0.1:0")

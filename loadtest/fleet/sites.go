@@ -130,6 +130,6 @@ func (f *Fleet) PeakMemory(site int) (most int64) {
 	return most
 }
 
-// Entrance returns the path of the network namespace of a site's first node, for use with `nsenter --net`. It returns
+// Entrance returns a path for `nsenter --net`. The path leads to the network namespace of the site's first node. It is
 // "" if the nodes have no network namespaces.
 func (f *Fleet) Entrance(site int) string { return namespacePath(f.nodesOf(site)[0].spec.namespace) }

@@ -26,7 +26,7 @@ func sumUsage(all ...report.Usage) (sum report.Usage) {
 	return sum
 }
 
-// sumInTurn is like sumUsage, for processes that ran one after the other. Their memory use is not added up.
+// sumInTurn is like sumUsage, but is for processes that ran one after the other. It therefore does not add up their memory use.
 func sumInTurn(a, b report.Usage) report.Usage {
 	sum := sumUsage(a, b)
 	sum.RSSBytes = min(sum.RSSBytes, max(a.RSSBytes, b.RSSBytes))

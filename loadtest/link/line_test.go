@@ -54,7 +54,7 @@ func TestDelayAndLoss(t *testing.T) {
 	testkit.Equal(t, "bytes", l.Bytes(), int64(100*len(arrived)))
 }
 
-// A packet takes 50 ms, so a burst overflows the router's buffer.
+// Transmitting one packet takes 50 ms at this bandwidth, so a burst overflows the router's buffer.
 func TestBandwidth(t *testing.T) {
 	arrived, took := send(newLine(t, options.Link{Bandwidth: 20_000}), 1000, 1000)
 	if n := len(arrived); n < 2 || n == 1000 || took < time.Duration(n)*50*time.Millisecond {

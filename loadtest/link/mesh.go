@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// Mesh has a line from each site to each other one. Sites are numbered from 0.
+// Mesh holds one line in each direction between every two sites. Sites are numbered from 0.
 type Mesh struct {
 	lines   map[[2]int]*Line
 	cancel  context.CancelFunc
@@ -39,8 +39,8 @@ func NewMesh(links []options.Link, seed uint64) (*Mesh, error) {
 // Line returns the line from one site to another, or nil if both sites are the same.
 func (m *Mesh) Line(from, to int) *Line { return m.lines[[2]int{from, to}] }
 
-// Ping sends an empty packet from one site to another and back, queued with the other traffic. Unless the packet
-// is lost, the callback receives the round trip. The callback must not block.
+// Ping sends an empty packet from one site to another and back. The packet waits in the same queues as other traffic.
+// Unless it is lost, the callback receives the round-trip time. The callback must not block.
 func (m *Mesh) Ping(from, to int, answered func(time.Duration)) {
 	begin := time.Now()
 	m.Line(from, to).Send(0, func() {

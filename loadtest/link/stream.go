@@ -32,8 +32,8 @@ type stream struct {
 	rest   chunk
 }
 
-// Carry wraps a reader, and adds the line's delay and bandwidth limit, but no loss. Close waits for any pending
-// read of the wrapped reader.
+// Carry wraps a reader, and applies the line's delay and bandwidth limit to it. No data is dropped. Close waits for any
+// pending read of the wrapped reader.
 func (l *Line) Carry(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	a, err := alarm.New()
 	if err != nil {

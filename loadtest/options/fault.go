@@ -40,15 +40,15 @@ type Fault struct {
 	// Delay is what a slow disk adds to each sync.
 	Delay time.Duration
 
-	// By selects how a site is lost: "kill" or "cut". If it is empty, the test uses both methods in turn.
+	// The field By selects how a site is lost: "kill" or "cut". If it is empty, the test uses both methods in turn.
 	By string
 	// OneWay cuts only one direction of a link at a time.
 	OneWay bool
-	// Flap, if set, makes a link alternate between down and up at this interval, for the duration in For.
+	// If Flap is set, the link alternates between down and up at this interval, for as long as the fault lasts.
 	Flap time.Duration
-	// Only limits the fault to the site or link with this name. Empty means all sites or links.
+	// If Only is set, the fault affects just the site or link with this name. Otherwise it affects all sites or links.
 	Only string
-	// Times, if set, is how often each form of the fault is injected at each site or link. The load continues until all are done.
+	// If Times is set, each form of the fault is injected that many times at each site or link. The load continues until the last fault has ended.
 	Times int
 }
 
@@ -57,7 +57,7 @@ func (f *Fault) HitsSites() bool { return f.Kind == SiteLoss || f.Kind == LinkCu
 
 const defaultDelay = 20 * time.Millisecond
 
-// defaultLengths maps every kind of fault to its default duration, which for= overrides.
+// defaultLengths maps every kind of fault to its default duration. The parameter "for=" overrides the default.
 var defaultLengths = map[FaultKind]time.Duration{
 	Kill: 0, Pause: time.Second, Partition: 3 * time.Second, PowerLoss: 0, SlowDisk: 2 * time.Second, SiteLoss: 5 * time.Second, LinkCut: 5 * time.Second,
 }

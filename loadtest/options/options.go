@@ -44,7 +44,7 @@ const (
 	ByKinds IdleFilter = "kinds"
 )
 
-// The values of --between.
+// These constants are the values of the flag --between.
 const (
 	// BetweenAuto uses network namespaces if the user may create them, and proxies otherwise.
 	BetweenAuto       = "auto"
@@ -121,7 +121,7 @@ type Options struct {
 	// Work is set if workers run. Without workers, every repository is read back.
 	Work   bool
 	Faults []Fault
-	// Between is the mechanism that slows or cuts the traffic between nodes: auto, namespaces or proxies.
+	// Between is the value of --between: auto, namespaces or proxies. It selects how the traffic between nodes is slowed or cut.
 	Between string
 	Sites   Sites
 
@@ -161,8 +161,8 @@ func Default() Options {
 	}
 }
 
-// ChangesNodes reports whether the test restarts or resizes the cluster, or has a fault with times=.
-// The load then lasts until those changes are complete, even beyond Duration.
+// ChangesNodes reports whether the test restarts or resizes the cluster, or has a fault with the parameter "times=". The
+// load then lasts until those changes are complete, even beyond Duration.
 func (o *Options) ChangesNodes() bool {
 	return o.RollingRestart || len(o.Grow) > 0 || slices.ContainsFunc(o.Faults, func(f Fault) bool { return f.Times > 0 })
 }
@@ -170,7 +170,7 @@ func (o *Options) ChangesNodes() bool {
 // maxContent is the relay's limit for one packet's content, in bytes.
 const maxContent = 8 << 20
 
-// rule reports a problem with the options unless ok is true.
+// rule is a function that checks the options. It reports the formatted problem if its first argument is false.
 type rule func(ok bool, format string, args ...any)
 
 // about returns a rule that prefixes each error message with the name of a flag.

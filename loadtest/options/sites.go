@@ -18,11 +18,11 @@ type Sites struct {
 	// RTT, Loss and Bandwidth set the fields of Link. Each list is empty, has one value for all links, or has one value per link.
 	RTT             []time.Duration
 	Loss, Bandwidth []float64
-	// Senders names the site of the senders and workers. Empty means the first.
+	// Senders is the name of the site in which the senders and workers run. If it is empty, they run in the first site.
 	Senders string
 	// Prefer lists the preferred zones.
 	Prefer []string
-	// Baseline runs the test without delay first, to compare the throughput.
+	// If Baseline is true, the test first runs without the links' delay, so that the two throughputs can be compared.
 	Baseline bool
 }
 

@@ -48,7 +48,7 @@ func (s *Scenario) Linef(format string, args ...any) {
 	s.Lines = append(s.Lines, fmt.Sprintf(format, args...))
 }
 
-// Goalf records a missed goal with a formatted description, if its first argument is false.
+// Goalf records that a goal was missed, if its first argument is false. The other arguments format the description.
 func (s *Scenario) Goalf(met bool, format string, args ...any) {
 	if !met {
 		s.Missed = append(s.Missed, fmt.Sprintf(format, args...))

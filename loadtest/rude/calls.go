@@ -34,8 +34,8 @@ func OpeningFrames() []byte {
 	return appendFrame([]byte(http2.ClientPreface), http2.FrameSettings, 0, 0, nil)
 }
 
-// AppendCall appends the frames of a call with one encoded message. flags is http2.FlagDataEndStream, or 0 to
-// keep the client's side open.
+// AppendCall appends the HTTP/2 frames of a call that sends one encoded message. Pass the flag http2.FlagDataEndStream
+// to close the client's side of the stream, or 0 to keep it open.
 func AppendCall(b []byte, stream uint32, headers, message []byte, flags http2.Flags) []byte {
 	data := append(binary.BigEndian.AppendUint32(make([]byte, 1, 5), uint32(len(message))), message...)
 	b = appendFrame(b, http2.FrameHeaders, http2.FlagHeadersEndHeaders, stream, headers)

@@ -51,9 +51,9 @@ type liveCounters struct {
 
 // Live holds the counts of a running test.
 type Live struct {
-	// Acked and Settled count distinct packets. Open counts those that are acknowledged but
-	// neither settled nor known to be dead. Failed counts those that were refused permanently or
-	// whose outcome is unknown.
+	// Acked and Settled are numbers of distinct packets. Open is the number of packets that are acknowledged, but neither
+	// settled nor known to be dead. Failed is the number of packets that were refused permanently or whose outcome is
+	// unknown.
 	Acked, Settled, Open, Failed int64
 }
 

@@ -1,5 +1,5 @@
-// Command install sets up the Python and the TypeScript client, and the official MCP clients, inside the checkout, as their tests would.
-// With the argument console, it installs the tools of the console instead.
+// Command install sets up the Python client, the TypeScript client and the official MCP clients inside the checkout, as
+// their tests do. If its argument is "console", it installs the console's tools instead.
 package main
 
 import (

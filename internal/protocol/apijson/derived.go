@@ -43,7 +43,7 @@ func derivationOf(m protoreflect.MessageDescriptor, key string) derivation {
 	return nil
 }
 
-// from turns a function of a message into a derivation that ignores the request.
+// from wraps a function that needs only the message, so that it can be used as a derivation.
 func from[M, V any](value func(M) V) derivation {
 	return func(m any, _ proto.Message) any {
 		x, _ := m.(M)
@@ -51,7 +51,7 @@ func from[M, V any](value func(M) V) derivation {
 	}
 }
 
-// echo returns the derivation that repeats a string field of the request.
+// echo returns a derivation that copies the named string field from the request.
 func echo(field string) derivation {
 	return func(_ any, request proto.Message) any {
 		if request == nil {
@@ -69,7 +69,7 @@ type redriven interface {
 	GetSequence() uint64
 }
 
-// DeadLetterConditions are the conditions that all requests about dead letters have.
+// DeadLetterConditions is the set of filter conditions that is common to all dead-letter requests.
 type DeadLetterConditions interface {
 	GetRepoId() string
 	GetReason() string

@@ -29,7 +29,7 @@ type Key struct {
 	Field   protoreflect.FieldDescriptor
 	Extra   *waystationv1.JsonKey
 	Options *waystationv1.JsonField
-	// Shown says when a response has the key. It is never unspecified.
+	// Shown says under which condition the key appears in a response. It is never SHOWN_UNSPECIFIED.
 	Shown waystationv1.JsonField_Shown
 	// Keys lists the response keys of the field's message. It is empty if that message is written as a string.
 	Keys []*Key
@@ -39,9 +39,9 @@ type Key struct {
 	via             []int
 	index, onlyWith int
 	derive          derivation // if not nil, computes the value instead of reading a field
-	// needsSet is how many leading fields of Via must be set for the key to be shown.
+	// The key is shown only if the first needsSet fields of Via are set.
 	needsSet int
-	// otherwise is the fallback if this key is not shown: a later key with the same name.
+	// otherwise points to a later key with the same name. That key is the fallback if this key is not shown.
 	otherwise *Key
 }
 
@@ -126,7 +126,7 @@ func listKeys(m protoreflect.MessageDescriptor, inRequest bool) []*Key {
 	return withoutRepeats(keys, echoes)
 }
 
-// place appends the keys that are declared to follow the given key, and recursively the keys that follow those.
+// place appends the keys whose `after` option names the given key. It then does the same, recursively, for each appended key.
 func place(keys []*Key, declared []placedKeys, after string) []*Key {
 	for _, d := range declared {
 		for i := 0; d.after == after && i < len(d.keys); i++ {
@@ -136,8 +136,8 @@ func place(keys []*Key, declared []placedKeys, after string) []*Key {
 	return keys
 }
 
-// withoutRepeats returns the keys echoed from the request, then the other keys, without duplicate names. A duplicate
-// becomes the fallback of the first key with its name, and is used when that key's inlined message is absent.
+// withoutRepeats merges both lists, and puts the keys that are copied from the request first. If two keys have the same
+// name, the second becomes the fallback of the first. The fallback is used when the first key's inlined message is absent.
 func withoutRepeats(keys, echoes []*Key) (out []*Key) {
 	for i, k := range slices.Concat(keys, echoes) {
 		switch at := slices.IndexFunc(out, func(first *Key) bool { return first.Name == k.Name }); {

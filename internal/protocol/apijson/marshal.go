@@ -39,9 +39,9 @@ func MarshalResponse(request, response proto.Message) json.RawMessage {
 type Options struct {
 	// Request supplies the values that the response copies from its request.
 	Request proto.Message
-	// Without names keys to leave out.
+	// Without is a list of keys that are left out of the object.
 	Without []string
-	// Error, unless nil, is added as the key "error".
+	// If Error is not nil, it is added under the key "error".
 	Error *waystationv1.Error
 }
 
@@ -87,7 +87,7 @@ func (k *Key) valueIn(m reflect.Value, request proto.Message) (v reflect.Value, 
 	case k.derive != nil:
 		v = reflect.ValueOf(k.derive(m.Interface(), request))
 	case k.index == 0:
-		return v, false // the field is in a oneof, which no response has
+		return v, false // the field is part of a oneof, and responses never use oneofs
 	default:
 		v = pointee(m).Field(k.index)
 	}
@@ -103,7 +103,7 @@ func pointee(p reflect.Value) reflect.Value {
 	return p.Elem()
 }
 
-// isEmpty reports whether v is a zero value, time or duration. Any other message is empty only if it is not set.
+// isEmpty reports whether v is a zero value, a zero time or a zero duration. Other messages count as empty only if they are not set.
 func isEmpty(v reflect.Value) bool {
 	switch kind := v.Kind(); {
 	case kind == reflect.Slice, kind == reflect.Map:
@@ -120,7 +120,7 @@ func isEmpty(v reflect.Value) bool {
 	return isTime && t.GetSeconds() == 0 && t.GetNanos() == 0
 }
 
-// appendName appends a key's name, which needs no escapes, to an open object.
+// appendName appends a key's name to an unfinished JSON object. The name must not need escaping.
 func appendName(b []byte, name string) []byte {
 	return append(append(append(appendComma(b), '"'), name...), '"', ':')
 }
@@ -220,7 +220,7 @@ func appendString(b []byte, s string) []byte {
 	return append(append(append(b, '"'), s...), '"')
 }
 
-// appendStandard appends v as encoding/json writes it, or null for a number that JSON cannot express.
+// appendStandard encodes v with encoding/json and appends the result. If v is a number that JSON cannot express, it appends null.
 func appendStandard(b []byte, v any) []byte {
 	out := bytes.NewBuffer(b)
 	encoder := json.NewEncoder(out)

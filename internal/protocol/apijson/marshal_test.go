@@ -11,7 +11,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The golden files of node/internal/httpapi have the form of each response.
+// The JSON form of each response is checked by the golden files in node/internal/httpapi.
 
 // Every message must marshal without a panic. A panic means that an option in waystation.proto is wrong.
 func TestEveryMessageHasAForm(t *testing.T) {
@@ -31,7 +31,7 @@ func TestOptions(t *testing.T) {
 		`{"repo_id":"r","sequence":"7","cancelled":false,"error":{"code":"C","field":"","message":"","retry_after_ms":"0"}}`)
 }
 
-// FuzzMarshal: strings and maps are written as encoding/json writes them.
+// FuzzMarshal checks that strings and maps are encoded exactly as encoding/json encodes them.
 func FuzzMarshal(f *testing.F) {
 	for _, seed := range []string{"", "plain <ä>", "\"\\\n\x00\x7f", "\xff\ufffd", "\u2028\u2029"} {
 		f.Add(seed)

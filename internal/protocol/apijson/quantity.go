@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/days"
 )
 
-// This file reads numbers and rates as providers print them: 40,000, 40k, 50/min, 0.5/s, 500 RPM.
+// This file reads numbers and rates in the forms that API providers use, such as 40,000, 40k, 50/min, 0.5/s, 500 RPM.
 
 var (
 	errRate = errors.New("want a number for each second, or one with /s, /m, /h or /d, such as 50/m, 40k/min or 0.5/s")
@@ -83,7 +83,7 @@ func ParseCount(text string) (uint64, error) {
 	return n.Num().Uint64(), nil
 }
 
-// ParsePerSecond reads a rate as SetRate does, and converts it to a rate per second.
+// ParsePerSecond parses a rate in any form that SetRate accepts, and converts it to a rate per second.
 func ParsePerSecond(text string) (float64, error) {
 	n, period, err := parseRate(text)
 	if err != nil {
@@ -96,7 +96,7 @@ func ParsePerSecond(text string) (float64, error) {
 	return rate, nil
 }
 
-// ParseWholePerSecond is like ParsePerSecond, for limits that are stored as a whole number per second.
+// ParseWholePerSecond is like ParsePerSecond, but returns a whole number. Use it for limits that cannot store a fraction.
 func ParseWholePerSecond(text string) (uint64, error) {
 	if n, err := ParseCount(text); err == nil {
 		return n, nil

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// A rate consists of two fields: a number, and a duration that JsonField.period names. Users write both together: 50/m.
+// A rate is stored in two fields: a number and a period. JsonField.period names the period's field. Users write both together, as in 50/m.
 
-// PeriodOf returns the field that has the period of f, or nil if f is not a rate.
+// PeriodOf returns the field that stores the period of the rate field f. It returns nil if f is not a rate.
 func PeriodOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
 	return f.ContainingMessage().Fields().ByName(protoreflect.Name(OptionsOf(f).GetPeriod()))
 }
@@ -49,7 +49,7 @@ func SetRate(m protoreflect.Message, f protoreflect.FieldDescriptor, text string
 
 var periodUnits = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour, "d": 24 * time.Hour}
 
-// Rate formats a rate as SetRate reads it. A period of 0 is a second.
+// Rate formats a rate in the syntax that SetRate accepts. A period of 0 is treated as one second.
 func Rate(n uint64, period time.Duration) string {
 	text, period := strconv.FormatUint(n, 10)+"/", max(period, time.Second)
 	for unit, d := range periodUnits {

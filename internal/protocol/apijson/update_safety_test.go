@@ -21,7 +21,7 @@ func TestSafeToUpdate(t *testing.T) {
 		{well + `partitions{leader:"a" voters:["a","b","c","d","e"] durable_copies:3}`, "1 of 2 partitions lack a copy"},
 		{well + `partitions{leader:"a" voters:"a" durable_copies:1}`, "fewer than 3 copies"},
 		{well + moving, "moving"},
-		{moving + lacking, "1 of 2 partitions lack a copy"}, // with two risks, the message names the worse risk
+		{moving + lacking, "1 of 2 partitions lack a copy"}, // if there are two risks, the message names the worse risk
 		{lacking + `partitions{}`, "1 of 2 partitions have no leader"},
 		{well + `moving:"x"`, "moving"},
 	} {

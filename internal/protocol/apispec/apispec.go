@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Call is one call on the public ports. It is immutable.
+// Call describes one API call that a node serves on its public ports. It is immutable.
 type Call struct {
 	*waystationv1.CallSpec
 	// Name is the method's name. A call without a gRPC method has a lower-case name.
@@ -70,8 +70,8 @@ var calls = sync.OnceValue(func() (list []*Call) {
 	return list
 })
 
-// OfMethod returns the call of a gRPC method with a full name such as /waystation.v1.Waystation/Pull, or nil
-// if the service has no such method.
+// OfMethod looks up a call by its full gRPC method name, such as /waystation.v1.Waystation/Pull. It returns nil if the
+// service has no such method.
 func OfMethod(fullName string) *Call {
 	name, ours := strings.CutPrefix(fullName, "/"+waystationv1.Waystation_ServiceDesc.ServiceName+"/")
 	for _, c := range Calls() {

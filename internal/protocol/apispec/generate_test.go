@@ -88,7 +88,7 @@ func docOf(d protoreflect.Descriptor) string {
 	return strings.NewReplacer("*", `\*`, "<", `\<`).Replace(strings.Join(strings.Fields(text), " "))
 }
 
-// needs describes the key that a call needs.
+// needs returns a text that says which key and permission a call requires.
 func needs(c *Call) string {
 	var names []string
 	for _, p := range c.GetNeeds() {

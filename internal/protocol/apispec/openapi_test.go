@@ -57,7 +57,7 @@ type openAPI struct {
 	schemas    object // the named schemas, in the order of their first use
 }
 
-// operation is one method of one path.
+// operation is an OpenAPI operation, which is one HTTP method on one path.
 type operation struct {
 	routes []*Route // several routes share an operation if a URL parameter selects among them
 	object
@@ -149,7 +149,7 @@ var (
 		"name[]":   "Selects metrics by name. It may be repeated.",
 	}
 
-	// packetHeaders are the fields of a packet that headers can set.
+	// packetHeaders lists the packet fields that can be set through HTTP headers.
 	packetHeaders = [][2]string{
 		{"Waystation-Packet-Id", "packet_id"},
 		{"Waystation-Priority", "priority"},
@@ -233,7 +233,7 @@ func (a *openAPI) requestBody(r *Route) any {
 
 const protobufType, rawType = "application/x-protobuf", "application/octet-stream"
 
-// rawBytes describes a body that is not JSON. OpenAPI 3.1 needs no schema for it, but generators do.
+// rawBytes describes a body that is not JSON. OpenAPI 3.1 needs no schema for it, but code generators need a schema.
 var rawBytes = object{"schema", stringSchema.with("format", "binary")}
 
 // orProtobuf adds the protobuf content type to the description of a JSON body, if the route supports both.
@@ -419,7 +419,7 @@ func (a *openAPI) keySchema(k *apijson.Key, inRequest bool) (schema object) {
 	return schema.with("description", strings.ReplaceAll(docOf(k.Field), "in hundredths of a percent, up to 10,000", "a percentage"), "x-setting", settingOf(k.Field, inRequest))
 }
 
-// settingOf describes a setting in a request for programs that generate input forms. It is nil for any other field.
+// settingOf returns the details that a program needs to generate an input form for a setting. It returns nil unless f is a setting in a request.
 func settingOf(f protoreflect.FieldDescriptor, inRequest bool) any {
 	option, _ := proto.GetExtension(f.Options(), waystationv1.E_Setting).(*waystationv1.Setting)
 	if option == nil || !inRequest {

@@ -23,7 +23,7 @@ type Route struct {
 	Method, Path string
 	// Variables lists the path variables. Parameters lists the query parameters.
 	Variables, Parameters []Parameter
-	// Request and Response are nil for a call without a gRPC method, unless the route names them.
+	// Request and Response are the message types. They are nil if the call has no gRPC method and the route names no types.
 	Request, Response protoreflect.MessageDescriptor
 	// BodyKeys lists the keys of the JSON body, which are the request's fields that the URL does not set. If the list is
 	// empty, the route accepts no JSON body.

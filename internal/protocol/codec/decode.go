@@ -107,8 +107,8 @@ func locateErrorInMessage(md protoreflect.MessageDescriptor, data []byte, path s
 	return nil
 }
 
-// consumeField parses the first field of an encoded message. The descriptor is nil for an unknown field. The value is
-// nil unless the wire type is bytes. The last result is the field's size, or negative if the input is malformed.
+// consumeField parses the first field of an encoded message. The descriptor is nil if the field is unknown. The value is
+// set only for a length-delimited field. The last result is the field's size, or negative if the input is malformed.
 func consumeField(md protoreflect.MessageDescriptor, data []byte) (fd protoreflect.FieldDescriptor, value []byte, n int) {
 	number, kind, n := protowire.ConsumeField(data)
 	if n >= 0 && kind == protowire.BytesType {

@@ -18,19 +18,19 @@ import (
 // clients neither send nor read this key.
 const acceptKey, acceptValue = "waystation-accept-packed", "s2"
 
-// AcceptPacked returns the context for a stream whose caller accepts packed deliveries.
+// AcceptPacked returns a context for opening a stream. The context tells the server that the client accepts packed deliveries.
 func AcceptPacked(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, acceptKey, acceptValue)
 }
 
-// CallerAcceptsPacked reports whether the caller of a server's stream has used AcceptPacked.
+// CallerAcceptsPacked reports, on the server, whether the client opened the stream with a context from AcceptPacked.
 func CallerAcceptsPacked(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, acceptKey), acceptValue)
 }
 
-// AnnouncePacked tells the caller of a stream, with the first response, that the server accepts packed frames.
+// AnnouncePacked tells a stream's client that the server accepts packed frames. The announcement is sent with the first response.
 func AnnouncePacked(ctx context.Context) {
-	_ = grpc.SetHeader(ctx, metadata.Pairs(acceptKey, acceptValue)) // without the header, the caller packs nothing
+	_ = grpc.SetHeader(ctx, metadata.Pairs(acceptKey, acceptValue)) // if this fails, the client just sends its packets unpacked
 }
 
 // ServerAcceptsPacked reports whether the server has used AnnouncePacked. It blocks until the first response.
@@ -48,7 +48,7 @@ const (
 	allowanceDivisor = 4
 	// allowancePerWait is how much the allowance grows for each unit of time that the sender waits for the network.
 	allowancePerWait = 2
-	// allowancePerByte is subtracted for each byte sent. A sender that never waits for the network stops packing at 250 MB/s.
+	// allowancePerByte is subtracted from the allowance for each byte sent. So a sender that never waits for the network stops packing at 250 MB/s.
 	allowancePerByte = time.Nanosecond
 	// maxAllowance limits the allowance, both above and below zero. It is enough to pack a burst of some tens of MB.
 	maxAllowance = 100 * time.Millisecond
@@ -98,7 +98,7 @@ func (s *FrameSender) Send(frame *[]byte, acceptsPacked bool) error {
 	return s.send(frame)
 }
 
-// account updates the allowance for the time since its last call. The weight is negative for time spent packing, and positive for waiting.
+// account updates the allowance for the time since its last call. Pass a negative weight after packing, and a positive weight after waiting.
 func (s *FrameSender) account(weight int) {
 	now := time.Now()
 	passed := now.Sub(s.updated)

@@ -7,7 +7,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// settlementsPerBlock is the most settlements that share one allocation.
+// settlementsPerBlock is the maximum number of settlements that share one allocation.
 const settlementsPerBlock = 64
 
 // unmarshal is like proto.Unmarshal, but has a fast path for WorkRequest. A busy worker's request has hundreds of

@@ -6,10 +6,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Settings of feature level levelAlwaysAnswered or later are always in the response of a node that knows them, even if they are 0.
+// If a node knows a setting of this feature level or a later level, its responses always include the setting, even if the value is 0.
 const levelAlwaysAnswered = 11
 
-// Ignored returns the first of the given settings that the answering node is too old to know.
+// Ignored compares the requested settings with a node's answer. It returns the first setting that the node is too old to support.
 func Ignored(given, answer proto.Message) (s Setting, ok bool) {
 	for _, s := range Listed(given) {
 		switch {

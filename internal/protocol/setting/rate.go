@@ -18,12 +18,12 @@ func (s Setting) IsPeriod(m proto.Message) bool {
 	return slices.ContainsFunc(Declared(m), func(rate Setting) bool { return apijson.PeriodOf(rate.Field) == s.Field })
 }
 
-// Period returns the period of a rate in m: at least a second.
+// Period returns the period that m sets for this rate setting. The result is at least one second.
 func (s Setting) Period(m proto.Message) time.Duration {
 	return max(AsDuration(m.ProtoReflect().Get(apijson.PeriodOf(s.Field))).AsDuration(), time.Second)
 }
 
-// Rate returns a rate in m as users write it, such as 50/m.
+// Rate formats the value that m has for this rate setting, for example as "50/m".
 func (s Setting) Rate(m proto.Message) string { return apijson.Rate(s.In(m).Uint(), s.Period(m)) }
 
 // ParseCount parses the value of a Count setting. A per-second setting also accepts a rate, such as 600/min.

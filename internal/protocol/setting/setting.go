@@ -1,6 +1,6 @@
-// Package setting reads the descriptions of the settings of groups, namespaces and keys from
-// waystation.proto. The command line, `apply` and the node parse, print and check values through it, so that
-// none of them has a list of settings.
+// Package setting describes the settings of groups, namespaces and keys, as waystation.proto declares them. The command
+// line, `apply` and the node all use this package to parse, print and check values. So none of them needs its own list
+// of settings.
 package setting
 
 import (
@@ -21,7 +21,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Type is the type of a setting's value, or of the values in its list or map.
+// Type is the type of a setting's value. For a list or a map, it is the type of the elements.
 type Type int
 
 // The types of setting values.
@@ -41,7 +41,7 @@ type Setting struct {
 	Type  Type
 }
 
-// Declared returns the settings of m, which may be a nil pointer, in the order of waystation.proto.
+// Declared returns the settings of m in the order in which waystation.proto declares them. m may be a nil pointer.
 func Declared(m proto.Message) (list []Setting) {
 	fields := m.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
@@ -170,12 +170,12 @@ func (s Setting) Format(v protoreflect.Value) string {
 	return v.String()
 }
 
-// IsZero reports whether the setting is absent in m, or 0, or empty.
+// IsZero reports whether the setting's value in m is absent, 0 or empty.
 func (s Setting) IsZero(m proto.Message) bool {
 	return !m.ProtoReflect().Has(s.Field) || !s.Field.IsList() && !s.Field.IsMap() && s.Format(s.In(m)) == ""
 }
 
-// amount returns the number that is compared with the limits. A negative duration is above every limit.
+// amount converts a value to a number that can be compared with the limits. A negative duration becomes a number above every limit.
 func (s Setting) amount(v protoreflect.Value) uint64 {
 	switch s.Type {
 	case Text:

@@ -11,9 +11,9 @@ import (
 // ContentIDLen is the length of a ContentID.
 const ContentIDLen = 2 * sha256.Size
 
-// ContentID returns the id of a packet with id_by_content: a SHA-256 in hex. The hash covers the encoding as one byte,
-// the kind, the content, and the metadata's keys and values sorted by key. Each string is prefixed with its length as
-// eight big-endian bytes, so that different packets never have the same hash input.
+// ContentID computes the id of a packet that sets id_by_content. The id is a SHA-256 hash in hex. The hash covers the
+// encoding as one byte, the kind, the content, and the metadata's keys and values sorted by key. Each string is prefixed
+// with its length as eight big-endian bytes, so that different packets never have the same hash input.
 func ContentID(encoding uint8, kind string, content []byte, metadata map[string]string) string {
 	h := sha256.New()
 	add := func(b []byte) {
@@ -30,8 +30,8 @@ func ContentID(encoding uint8, kind string, content []byte, metadata map[string]
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// DeriveID sets ID if the packet has IDByContent. An existing id is accepted if it equals the derived id, so a sender
-// may compute the id itself. The error is a *FieldError. Call Reencode to update Raw.
+// DeriveID computes the packet's ID from its content if IDByContent is true. An existing id is accepted if it equals the
+// derived id, so a sender may compute the id itself. The error is a *FieldError. Call Reencode to update Raw.
 func (p *Packet) DeriveID() error {
 	if !p.IDByContent {
 		return nil

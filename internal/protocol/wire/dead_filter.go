@@ -1,6 +1,6 @@
 package wire
 
-// NewFilterMark is a prefix for the reason in a dead-letter request that uses error_group, error_text or letters. It
-// makes an older node refuse the request, instead of ignoring these fields and acting on too many dead letters. A newer
-// node refuses the prefix if none of these fields is set, because an older node may have dropped them while forwarding.
+// NewFilterMark must be put before the `reason` of a dead-letter request that sets `error_group`, `error_text` or `letters`.
+// This prefix makes an older node refuse the request, instead of ignoring these fields and acting on too many dead letters. A
+// newer node refuses the prefix if none of these fields is set, because an older node may have dropped them while forwarding.
 const NewFilterMark = "+"

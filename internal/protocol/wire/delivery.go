@@ -30,7 +30,7 @@ func AppendSupersededPair(b, k, v []byte) []byte {
 	return appendBytes(appendBytes(b, 1<<3|byte(bytes), k), 2<<3|byte(bytes), v)
 }
 
-// EachSupersededMetadata is like Packet.EachMetadata, for the oldest packet that the delivery replaces.
+// EachSupersededMetadata is like Packet.EachMetadata, but visits the metadata of the oldest packet that this delivery replaces.
 func (d *DeliveryView) EachSupersededMetadata(visit func(k, v []byte) bool) {
 	eachPair(d.SupersededMetadata, supersededMetadataKey, visit)
 }

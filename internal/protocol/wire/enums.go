@@ -2,14 +2,14 @@ package wire
 
 import "strings"
 
-// Priorities and Encodings are the numbers of values in the enums Priority and ContentEncoding.
+// Priorities and Encodings say how many values the enums Priority and ContentEncoding have.
 const (
 	Priorities = 3
 	Encodings  = 3
 )
 
-// PriorityNames returns the priorities' names in JSON, headers, flags and metrics, indexed by the
-// enum's value.
+// PriorityNames returns the names of the priorities, indexed by the enum's value. These names are used in JSON, headers,
+// flags and metrics.
 func PriorityNames() []string { return (&[Priorities]string{"normal", "high", "low"})[:] }
 
 // PriorityChoices lists the names for a help text or an error: "normal, high or low".
@@ -17,5 +17,5 @@ func PriorityChoices() string {
 	return strings.Join(PriorityNames()[:Priorities-1], ", ") + " or " + PriorityNames()[Priorities-1]
 }
 
-// EncodingNames is like PriorityNames, for the content encodings.
+// EncodingNames is like PriorityNames, but returns the names of the content encodings.
 func EncodingNames() []string { return (&[Encodings]string{"identity", "gzip", "zstd"})[:] }

@@ -25,7 +25,7 @@ const packedHeader = 9
 const contentKey = 2<<3 | bytes
 
 const (
-	// minPackedContent is the smallest content that is compressed. Shorter source code has too little repetition.
+	// minPackedContent is the minimum size at which content is compressed. Shorter source code has too little repetition to shrink.
 	minPackedContent = 512
 	// Packing must save at least 1/minSavedDivisor of the content. A smaller saving is not worth the time to decompress.
 	minSavedDivisor = 8
@@ -43,7 +43,7 @@ func MayPack(content []byte) bool {
 	if len(content) < minPackedContent {
 		return false
 	}
-	// 64 random bytes have about 57 different values, and 64 bytes of text about 25.
+	// A sample of 64 random bytes has about 57 different values, while 64 bytes of text have about 25.
 	const sampleBytes, maxValues = 32, 48
 	var seen [4]uint64
 	for _, at := range [...]int{len(content) / 3, len(content) / 3 * 2} {
@@ -84,7 +84,7 @@ func findContent(packet []byte) (from, to int, content []byte) {
 	return from, to, content
 }
 
-// PackedView is the parts of a packed packet. Its slices alias the packet.
+// PackedView holds the parts of a packed packet. Its slices alias the packet.
 type PackedView struct {
 	// Fields is the CodePacket without its content.
 	Fields []byte
@@ -125,8 +125,8 @@ func (v *PackedView) Unpack(dst []byte) ([]byte, error) {
 	return append(b[:len(b)+v.ContentSize], v.Fields[v.contentAt:]...), nil
 }
 
-// Unpack appends the CodePacket in b to dst, whether b is packed or not. It trusts the size that b
-// states. The error wraps ErrPacked.
+// Unpack appends the CodePacket in b to dst, and decompresses it if it is packed. It does not limit the size that b
+// declares. The error wraps ErrPacked.
 func Unpack(dst, b []byte) ([]byte, error) {
 	if !IsPacked(b) {
 		return append(dst, b...), nil

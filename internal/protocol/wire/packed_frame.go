@@ -46,8 +46,8 @@ func mayPackPacket(packet []byte) bool {
 
 func hasEncoding(packet []byte) bool { return lastVarint(packet, 7<<3|varint) != 0 }
 
-// StatedSize returns the total unpacked size that the packed packets declare, or 0 if none is packed. The
-// packets come from WalkFrame, which marks packed packets as malformed.
+// StatedSize adds up the sizes that the packed packets declare for their unpacked form. It returns 0 if no packet is
+// packed. The packets must come from WalkFrame, which marks packed packets as malformed.
 func StatedSize(packets []Packet) (size int) {
 	for i := range packets {
 		if IsPacked(packets[i].Raw) {
@@ -94,7 +94,7 @@ func (p *Packet) admitPacked(l *Limits) int {
 	case err != nil:
 		return 0 // WalkFrame has already marked the packet as malformed
 	case v.ContentSize > l.Content:
-		_ = p.parse(v.Fields) // so that the refusal names the repository and the id
+		_ = p.parse(v.Fields) // parse the other fields, so that the refusal can name the repository and the id
 		p.Bad = tooLong("content", v.ContentSize, l.Content)
 		return 0
 	}
@@ -112,15 +112,15 @@ func (p *Packet) unpack(free []byte) []byte {
 		return free
 	}
 	_ = p.parse(slices.Clip(raw)) // an error is also stored in Bad
-	// Keep the packed form only if its block expands to the content field. Otherwise PackedView.Fields, which
-	// readers of a stored packet trust, could differ from the fields that Validate checks.
+	// Keep the packed form only if its compressed block expands to exactly the content field. Otherwise PackedView.Fields
+	// could differ from the fields that Validate checks, and readers of the stored packet would trust unchecked fields.
 	if from, _, _ := findContent(raw); p.Bad == nil && from == v.contentAt && len(p.Content) == v.ContentSize && len(packed) < len(raw) {
 		p.Packed = packed
 	}
 	return raw[len(raw):]
 }
 
-// UnpackedSize returns the length of the CodePacket in b, whether b is packed or not.
+// UnpackedSize returns the size that the packet in b has after unpacking. If it is not packed, that is len(b).
 func UnpackedSize(b []byte) int {
 	if v, err := ParsePacked(b); err == nil {
 		return v.Size()
@@ -128,7 +128,7 @@ func UnpackedSize(b []byte) int {
 	return len(b)
 }
 
-// OtherFields returns a packed packet's fields without the content, and any other packet unchanged. The result aliases b.
+// OtherFields returns all fields of a packed packet except its content. A packet that is not packed is returned unchanged. The result aliases b.
 func OtherFields(b []byte) []byte {
 	if v, err := ParsePacked(b); err == nil {
 		return v.Fields
@@ -138,7 +138,7 @@ func OtherFields(b []byte) []byte {
 
 // Unpacker expands the packets of one received message into new memory.
 type Unpacker struct {
-	// Room is how many bytes the remaining packed packets may expand to.
+	// Room limits the total size, in bytes, of the packets that are still to be unpacked.
 	Room int
 }
 

@@ -47,7 +47,7 @@ type Packet struct {
 	Cost, Depth uint32
 	// Unordered and IDByContent are as in CodePacket.
 	Unordered, IDByContent bool
-	// Inherits reports whether the packet has an origin or a root. ProvenanceOf reads them.
+	// Inherits is true if the packet's origin or root field is set. ProvenanceOf reads these fields.
 	Inherits bool
 	// TTLMs and DeliverAfterMs are milliseconds, rounded away from zero; 0: not set.
 	TTLMs, DeliverAfterMs int64

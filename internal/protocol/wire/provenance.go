@@ -51,7 +51,7 @@ func (x *Provenance) InheritedAge() string {
 
 // Place is a sequence in one cluster's copy of a repository. It is the parsed form of an origin or a root.
 type Place struct {
-	Cluster uint64 // a hash of the cluster's id; 0: this cluster
+	Cluster uint64 // a hash of the cluster's id, or 0 for the local cluster
 	Seq     uint64
 }
 
@@ -79,7 +79,7 @@ func ParsePlace(text string) Place {
 // IsZero reports whether p names no packet.
 func (p Place) IsZero() bool { return p == Place{} }
 
-// Follows reports whether p is a later packet of the same cluster.
+// Follows reports whether p and q are in the same cluster, and p has the higher sequence.
 func (p Place) Follows(q Place) bool { return p.Cluster == q.Cluster && p.Seq > q.Seq }
 
 // WithRoot returns a copy of a valid CodePacket, with the given root and without an origin.

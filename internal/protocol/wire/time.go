@@ -75,7 +75,7 @@ func addSeconds(s, ms int64) int64 {
 	return s*1000 + ms
 }
 
-// TimestampOf converts Unix milliseconds to a timestamp, and 0 to nil.
+// TimestampOf converts Unix milliseconds to a timestamp. It returns nil for 0.
 func TimestampOf(ms int64) *timestamppb.Timestamp {
 	if ms == 0 {
 		return nil
@@ -83,7 +83,7 @@ func TimestampOf(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(time.UnixMilli(ms))
 }
 
-// UnixMs converts a timestamp to Unix milliseconds, and nil to 0.
+// UnixMs converts a timestamp to Unix milliseconds. It returns 0 for nil.
 func UnixMs(t *timestamppb.Timestamp) int64 {
 	if t == nil {
 		return 0

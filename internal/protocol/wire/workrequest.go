@@ -7,9 +7,9 @@ import "google.golang.org/protobuf/encoding/protowire"
 
 // Limits of Settlement.next.
 const (
-	// MaxNextPackets is the most packets that one settlement publishes.
+	// MaxNextPackets is the maximum number of packets that one settlement may publish.
 	MaxNextPackets = 16
-	// MaxNextBytes limits the sum of their encoded sizes.
+	// MaxNextBytes limits the total encoded size of the packets that one settlement publishes.
 	MaxNextBytes = 1 << 20
 	// MaxDepth limits the length of a chain of next packets. A packet at this depth cannot have next packets.
 	MaxDepth = 16

@@ -40,7 +40,7 @@ const (
 	cut         = "before its last event"
 )
 
-// Complete has successful responses.
+// Complete is a set of successful responses.
 var Complete = map[string]Response{
 	"chat":              {200, sse, ": keep-alive\n\n" + chat + done, ""},
 	"chat without DONE": {200, sse, chat + `data: {"choices":[{"finish_reason":"length"}]}`, ""},
@@ -76,7 +76,7 @@ var FailedStreams = map[string]Response{
 	"only a comment":      {200, sse, ": keep-alive\n\n", cut},
 }
 
-// Outages has error responses that do not depend on the request.
+// Outages is a set of error responses that a provider gives regardless of the request.
 var Outages = map[string]Response{
 	"Anthropic overload": {529, "", overloaded, "Overloaded"},
 	"Anthropic credit":   {400, "", `{"type":"error","error":{"type":"invalid_request_error","message":"Your credit balance is too low to access the Anthropic API."}}`, "credit balance"},
@@ -87,7 +87,7 @@ var Outages = map[string]Response{
 	"Ollama no model":    {404, "", `{"error":"model 'no' not found"}`, "not found"},
 }
 
-// TooLarge has the responses to requests that are too large ever to succeed.
+// TooLarge is a set of error responses. Each says that the request is so large that it can never succeed.
 var TooLarge = map[string]Response{
 	"OpenAI":          {429, "", `{"error":{"message":"Request too large for gpt-4o on tokens per min (TPM): Limit 30000, Requested 38324.","type":"tokens","code":"rate_limit_exceeded"}}`, "Requested 38324"},
 	"llama.cpp batch": {500, "", `{"error":{"code":500,"message":"input is too large to process. increase the physical batch size","type":"server_error"}}`, "batch size"},

@@ -37,7 +37,7 @@ func (l *WorkLog) Read() (*waystationv1.WorkOpen, []*waystationv1.Settlement) {
 	return l.open, slices.Clone(l.settlements)
 }
 
-// Deliver makes the node give a worker one packet of each repository, and accept all settlements.
+// Deliver makes the node send each worker one packet from each given repository. The node accepts all settlements.
 func (n *Node) Deliver(repos ...string) *WorkLog {
 	sent := &WorkLog{}
 	n.ServeStream("Work", func(stream grpc.ServerStream) error {
@@ -70,7 +70,7 @@ func (n *Node) Deliver(repos ...string) *WorkLog {
 	return sent
 }
 
-// AnswerPackets makes the node refuse each published packet with the given error. With nil, the node accepts each packet.
+// AnswerPackets makes the node refuse each published packet with the given error. If the error is nil, the node accepts each packet.
 func (n *Node) AnswerPackets(refusal *waystationv1.Error) {
 	n.AnswerPacketsWith(func(_ *waystationv1.CodePacket, r *waystationv1.PublishResult) {
 		if refusal != nil {
@@ -100,7 +100,7 @@ func (n *Node) AnswerPacketsWith(change func(*waystationv1.CodePacket, *waystati
 	})
 }
 
-// WithMetrics fakes a cluster of three nodes, one of which is down. The returned function sets the metrics; "" makes scrapes fail.
+// WithMetrics fakes a cluster of three nodes, one of which is down. The returned function sets the metrics text. If that is empty, scrapes fail.
 func WithMetrics(t *testing.T) (c *client.Client, set func(leader, metrics string)) {
 	t.Helper()
 	var text atomic.Value

@@ -58,8 +58,8 @@ func Serve(t *testing.T, l net.Listener) *Node {
 	return n
 }
 
-// Script sets the node's answers. Each line is "Method RESPONSE", in protobuf's text format, or "Method !CODE message". A method
-// repeats its last answer; the default is an empty message. The first argument is the number of the call that fails, or 0.
+// Script sets the node's answers. Each line is "Method RESPONSE" (in protobuf's text format) or "Method !CODE message". A method
+// repeats its last answer, or returns an empty message if it has none. If the first argument is n > 0, the nth call fails.
 func (n *Node) Script(fail int, lines ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -77,14 +77,14 @@ func (n *Node) BeforeCalls(f func(ctx context.Context, method string)) {
 	n.onCall = f
 }
 
-// ServeStream makes f serve a method instead of the script.
+// ServeStream makes the node handle calls of the given method with f, instead of answering from the script.
 func (n *Node) ServeStream(method string, f func(grpc.ServerStream) error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.streams[method] = f
 }
 
-// Requests returns the calls since the last Script.
+// Requests returns the calls that the node has received since Script was last called.
 func (n *Node) Requests() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -30,8 +30,8 @@ func (n *Node) Attach(p StateMachine) {
 	}
 }
 
-// Lead makes the node the leader of a raft group in a new term. It applies the term's empty entry,
-// and then calls LeaderStart. The former leader is not notified: Resign does that.
+// Lead makes the node the leader of a raft group in a new term. It applies the term's empty entry, and then calls
+// LeaderStart. Lead does not notify the former leader. To notify it, call Resign.
 func (n *Node) Lead(g storage.RaftGroupID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

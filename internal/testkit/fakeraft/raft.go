@@ -259,7 +259,7 @@ func (f *Raft) DamageLastEntry(p StateMachine) {
 	l.entries[l.last] = bytes.ReplaceAll(l.entries[l.last], []byte("intact"), []byte("broken"))
 }
 
-// InheritLogs takes over the logs of a stopped Raft, as after a restart.
+// InheritLogs takes over the logs of a stopped Raft, to simulate a restart.
 func (f *Raft) InheritLogs(old *Raft) { f.logs = old.logs }
 
 // StartLogAt gives a raft group an empty log that is truncated up to index, as after a snapshot.

@@ -1,5 +1,5 @@
-// Package wan makes connections in memory behave like TCP over a long, lossy or cut link. It is meant for tests on
-// the fake clock of testing/synctest. It does not model bandwidth or congestion.
+// Package wan makes in-memory connections behave like TCP over a long, lossy or cut link. It is meant for tests on the
+// fake clock of testing/synctest. It does not model bandwidth or congestion.
 package wan
 
 import (
@@ -59,10 +59,10 @@ func (l Link) pass(ctx context.Context, due time.Time) bool {
 	return ok
 }
 
-// lingerTime is how long the last bytes of a closed connection wait for a cut to end.
+// lingerTime is how long a closed connection keeps trying to deliver its last bytes while the link is cut.
 const lingerTime = 20 * time.Second
 
-// carry copies the bytes of one direction in order, with the link's delay, and then closes the writer.
+// carry copies the bytes of one direction in order, and applies the link's delay to them. At the end, it closes the writer.
 func (l Link) carry(to io.WriteCloser, from io.Reader) {
 	type segment struct {
 		data []byte

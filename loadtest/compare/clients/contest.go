@@ -22,9 +22,9 @@ const (
 	cumulativeAck = 256
 )
 
-// job is the argument of contest.py and contest.mjs.
+// job describes one measurement. It is passed as the argument to contest.py or contest.mjs.
 type job struct {
-	// Publisher and Worker name functions, as "module.function".
+	// Publisher and Worker are the names of functions, in the form "module.function".
 	Publisher string `json:"publisher"`
 	Worker    string `json:"worker"`
 	Address   string `json:"address"`
@@ -36,16 +36,16 @@ type job struct {
 	// Cumulative selects Waystation's batch handler. JetStream and RabbitMQ then acknowledge AckEvery messages at once.
 	Cumulative bool `json:"cumulative"`
 	AckEvery   int  `json:"ack_every"`
-	// Count and Seconds limit the number of packets and the publishing time. Publishing ends at the first limit reached.
+	// Count limits the number of packets, and Seconds limits the publishing time. Publishing ends when either limit is reached.
 	Count   int     `json:"count"`
 	Seconds float64 `json:"seconds"`
 	Repos   int     `json:"repos"`
 	Size    int     `json:"size"`
-	// Window limits the packets that wait for a receipt, and those that a worker holds.
+	// Window limits how many packets may wait for a receipt, and also how many packets a worker may hold.
 	Window int `json:"window"`
 }
 
-// result is the output of contest.py and contest.mjs. Sent and Handled include the warm-up, and Timed does not.
+// result is the output of contest.py and contest.mjs. The counts Sent and Handled include the warm-up packets, but the count Timed does not.
 type result struct {
 	Sent, Handled, Timed int
 	// Publish and Work hold each phase's elapsed time and the client's CPU time, in seconds.
@@ -71,7 +71,7 @@ func (c *contest) path(names ...string) string {
 	return filepath.Join(c.root, "loadtest", "compare", "clients", filepath.Join(names...))
 }
 
-// measureTimeout ends a measurement whose worker waits for a packet that never arrives.
+// measureTimeout limits a measurement, so that a worker does not wait forever for a lost packet.
 const measureTimeout = 3 * time.Minute
 
 func (c *contest) measure(ctx context.Context, r *row) (result, error) {

@@ -13,7 +13,7 @@ const (
 // system is a server in one configuration.
 type system struct {
 	product, variant string
-	// fsync says when a packet is safe from a power failure.
+	// fsync describes when the server syncs a packet to disk, for example "before each receipt".
 	fsync string
 	// start prepares a server for the job, and sets the job's address. The returned function checks the server's state
 	// after the job, and removes its data.
@@ -28,15 +28,15 @@ const (
 
 const beforeReceipt = "before each receipt"
 
-// way describes a client library and the functions that publish and work with it.
+// way describes one way to use a client library: the library, a publisher function and a worker function.
 type way struct {
 	library string
-	// publisher and worker are functions in the language's folder, as "module.function".
+	// publisher and worker are function names in the form "module.function". The modules are in the language's folder.
 	publisher, worker string
 	streams           int
 }
 
-// row is one contestant: a client against one system.
+// row is one contestant, which is a client combined with a server configuration.
 type row struct {
 	language string
 	system
@@ -64,8 +64,8 @@ func (r *row) settles() string {
 	return "one by one"
 }
 
-// rows returns the contestants in the order of a round. To save time, the slower configurations settle only in
-// batches. The two rows with JetStream's default settings use different publishing methods.
+// rows returns the contestants in the order in which each round measures them. To save time, the slower configurations
+// settle only in batches. The two rows with JetStream's default settings use different publishing methods.
 func rows() []*row {
 	var (
 		ours    = system{waystation, "", beforeReceipt, (*contest).startWaystation}

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/freeport"
 )
 
-// server is a temporary folder, free loopback addresses, and the processes that use them.
+// server holds a server's processes, its temporary folder and its loopback addresses.
 type server struct {
 	dir       string
 	addresses []string

@@ -28,7 +28,7 @@ func (c *contest) report(all []*row, sync time.Duration) string {
 	return b.String()
 }
 
-// writeRatios compares the fastest row of each product, whatever its durability.
+// writeRatios compares the products by their fastest rows, even if those rows use different fsync settings.
 func writeRatios(b *strings.Builder, all []*row) {
 	b.WriteString("\nPackets per second in each product's fastest row, and Waystation's rate divided by it:\n\n")
 	b.WriteString("| language | load | Waystation | NATS JetStream | ratio | RabbitMQ | ratio |\n|---|---|---|---|---|---|---|\n")

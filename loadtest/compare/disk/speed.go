@@ -63,7 +63,7 @@ func rates() (write, read float64, err error) {
 	return write, read, err
 }
 
-// transfer runs the callback for consecutive blocks, and returns the bytes per second and in total.
+// transfer runs the callback for consecutive blocks. It returns the speed in bytes per second, and the total number of bytes.
 func transfer(limit int64, move func(at int64) error) (rate float64, bytes int64, err error) {
 	begin := time.Now()
 	for ; err == nil && bytes < limit && time.Since(begin) < rateTime; bytes += blockBytes {

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// dealer distributes the packets of a workload to the connections. If each connection read the
-// workload at its own pace, those with small files would send more than their share.
+// dealer distributes the packets of a workload to the connections. If each connection read the workload at its own pace,
+// the connections that get small files would send more than their share.
 type dealer struct {
 	run *testRun
 	// connOf maps each repository to its connection. queues holds the packets that wait for each connection.
@@ -19,7 +19,7 @@ type dealer struct {
 	queues []chan dealt
 }
 
-// dealt is a packet to send. Its due time is 0 if the load has no fixed rate.
+// dealt is a packet that was assigned to a connection. Its due time is 0 if the load has no fixed rate.
 type dealt struct {
 	workload.Packet
 	due time.Duration

@@ -122,7 +122,7 @@ func (p *packetSource) fillFromQueue(m *nats.Msg) bool {
 	m.Header[nats.MsgIdHdr][0] = base64.RawURLEncoding.EncodeToString(id[:])
 	if p.run.Compression == InSender {
 		p.packed = s2.Encode(p.packed[:cap(p.packed)], next.Content)
-		// Only fast ingest copies a message at once. The other methods need a copy, because they keep the data until the receipt.
+		// Copy the data, because the publish methods keep it until the receipt. Only fast ingest makes its own copy at once.
 		if m.Data = p.packed; p.run.Method != Fast {
 			m.Data = bytes.Clone(p.packed)
 		}

@@ -12,7 +12,7 @@ import (
 // Compression says where packets are compressed. The empty value means no compression.
 type Compression string
 
-// The places where JetStream or its user can compress.
+// These values name the places where JetStream or the application can compress packets.
 const (
 	// InStream makes the server rewrite each full block of a stream with S2.
 	InStream Compression = "stream"
@@ -20,7 +20,7 @@ const (
 	OnRoutes Compression = "route"
 	// OnWebSocket connects the clients by WebSocket with deflate, which is the only compression that NATS clients support.
 	OnWebSocket Compression = "websocket"
-	// InSender makes the application compress each packet with S2, and its worker decompress it.
+	// InSender makes the sending application compress each packet with S2. The worker then decompresses it.
 	InSender Compression = "sender"
 )
 
@@ -33,7 +33,7 @@ type Settings struct {
 	Compression Compression
 	// AsyncPersist lets a stream with one replica acknowledge a message before the message is written to disk.
 	AsyncPersist bool
-	// AckEvery above 1 makes a worker send one cumulative acknowledgement for that many messages.
+	// If AckEvery is above 1, a worker sends one cumulative acknowledgement for that many messages.
 	AckEvery int
 	// BatchBytes limits the bytes that one receipt covers. PullBytes limits the bytes that a worker prefetches. For both,
 	// 0 means as many as possible.

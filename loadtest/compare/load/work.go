@@ -29,7 +29,7 @@ type worker struct {
 	meter    *meter
 	// lastNumber is the latest number seen in each repository.
 	lastNumber []uint32
-	// One acknowledgement covers ackEvery messages. handled counts the messages.
+	// ackEvery is the number of messages per acknowledgement. handled is the number of messages processed so far.
 	ackEvery, handled int
 	// unpacked is the buffer for decompressing a packet.
 	unpacked []byte

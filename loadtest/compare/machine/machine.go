@@ -22,7 +22,7 @@ type Use struct {
 	Written, Read float64
 }
 
-// Watch blocks until the given period ends, and returns the machine's use in it. Time before the call is not measured.
+// Watch blocks until the given period ends, and returns the CPU and disk use during it. If the period has already begun, it measures from now.
 func Watch(ctx context.Context, from, to time.Time) Use {
 	root := host.ThisSystem().Root
 	cadence.Sleep(ctx, time.Until(from))
@@ -52,7 +52,7 @@ func Read(root fs.FS) (c Counters) {
 	return c
 }
 
-// Since returns the use since an earlier reading.
+// Since returns the CPU and disk use between an earlier reading and c.
 func (c Counters) Since(before Counters, elapsed time.Duration) Use {
 	if c.ticks <= before.ticks {
 		return Use{}
