@@ -155,7 +155,7 @@ func (t *batchHandler) queuePackets() {
 	t.clearQueued()
 }
 
-// abandonFlights tells the filter that the queued packets are not proposed.
+// abandonFlights reports to the actor's filter that the queued packets will not be proposed.
 func (t *batchHandler) abandonFlights() {
 	for _, q := range t.queued {
 		if q.flight != nil {

@@ -18,7 +18,7 @@ import (
 type beatClock struct {
 	period     time.Duration // 0: never linger
 	wallOffset time.Duration // wall clock minus the relay's clock
-	minPackets int           // the minimum number of packets per beat at which partitions linger; at least steadyFlowPackets
+	minPackets int           // partitions linger only if at least this many packets arrive per beat; it is never below steadyFlowPackets
 
 	mu              sync.Mutex
 	index           int64 // the current beat
@@ -68,8 +68,8 @@ func (b *beatClock) nextProposal(now time.Duration, last int64) time.Duration {
 	return time.Duration(b.index+1)*b.period - b.wallOffset
 }
 
-// beatAfter returns the first multiple of an interval after t. The interval is the given gap, rounded up to whole
-// beats. Partitions with the same gap therefore propose on the same beats.
+// beatAfter rounds the given gap up to a whole number of beats, and returns the first multiple of that interval after
+// t. Partitions that use the same gap therefore propose on the same beats.
 func (b *beatClock) beatAfter(t, gap time.Duration) time.Duration {
 	if b.period == 0 {
 		return t

@@ -44,7 +44,7 @@ type Config struct {
 	SoleLeaderBeat time.Duration
 	// NoFollowerBeat replaces Beat for partitions without followers.
 	NoFollowerBeat time.Duration
-	// FarBeat is the minimum interval between entries in flight in a partition with a long round trip to its majority. It replaces the linger.
+	// FarBeat is the minimum interval between two entries in flight if the round trip to the partition's majority is long. Such a partition does not linger.
 	FarBeat time.Duration
 
 	// MaxActors bounds the active repositories. Above it, the least recently used actors are
@@ -66,19 +66,18 @@ type Config struct {
 	// HasNoFollowers reports whether a raft group has no other replica, which makes its entries cheap. It
 	// must not block. Nil means always.
 	HasNoFollowers func(g storage.RaftGroupID) bool
-	// QuorumRoundTrip returns the network's round trip from this node to a majority of a raft group. It must not
-	// block. Nil means 0.
+	// QuorumRoundTrip returns the round-trip time from this node to a majority of a raft group. It must not block. If it is nil, that time counts as 0.
 	QuorumRoundTrip func(g storage.RaftGroupID) time.Duration
 	// SpillPressure reports how far the spill is behind the log's growth: 0 if the log has space, 1 at
 	// its limit. Packets are proposed more slowly as it rises. It must not block. Nil means 0.
 	SpillPressure func() float64
-	// ObserveReceipts, if not nil, is called for each answered entry with its number of packets, their size, and the
-	// waiting time of the first packet. It must not block.
+	// ObserveReceipts, if not nil, is called after each entry has been answered. It receives the entry's number of packets,
+	// their total size, and the time that the first packet has waited. It must not block.
 	ObserveReceipts func(packets, bytes int, took time.Duration)
-	// PackShare returns the fraction of the compressible bytes to compress, from 0 to 1. It is called once for each entry
-	// with compressible bytes, and must be fast. Nil means 1.
+	// PackShare returns which fraction of the compressible bytes should be compressed, from 0 to 1. It is called once for
+	// each entry that has compressible bytes, and must be fast. If it is nil, the fraction is 1.
 	PackShare func() float64
-	// NeverPack stores all packets uncompressed, including those that arrive packed.
+	// If NeverPack is true, all packets are stored uncompressed, even if they arrive compressed.
 	NeverPack bool
 	// Groups lists the cluster's consumer groups, so that each has its metrics on every node. It may be nil.
 	Groups func() []string

@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// entry holds the content of a raft entry and the callers that wait for it, from when it is filled
-// until its last answer is sent. It is then reused.
+// entry holds the content of a raft entry, and the callers that wait for the entry's result. The struct is reused after
+// the last of these callers has been answered.
 type entry struct {
 	partition       *Partition
 	term            uint64
@@ -34,7 +34,7 @@ type entry struct {
 
 	result   any
 	err      error
-	reported bool // the loop has received the result
+	reported bool // true once the partition loop has received the entry's result
 	applied  *applied.Result
 	onDone   func(any, error)
 }
@@ -149,9 +149,9 @@ func (e *entry) prefetchPackets(i int) {
 // crcField is the key of CodePacket.content_crc32c, fixed32.
 const crcField = 13<<3 | 5
 
-// addPacket copies a packet into the entry, in packed form if available and otherwise as sent. If the sender gave no
-// checksum of the content, addPacket appends a checksum, so that workers can verify the content. The last argument
-// holds further encoded fields to append, and may be nil.
+// addPacket copies a packet into the entry. It uses the packed form if there is one, and otherwise the bytes that were
+// sent. If the sender gave no checksum of the content, addPacket appends a checksum, so that workers can verify the
+// content. The last argument holds further encoded fields to append, and may be nil.
 func (e *entry) addPacket(b *repository.EntryBuilder, repo []byte, p *wire.Packet, packed []byte, existing bool, more []byte) {
 	item := repository.PublishPacket{
 		Raw: packed, ContentCRC: p.CRC, Priority: repository.PriorityOf(p.Priority), ID: p.ID,

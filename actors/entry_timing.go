@@ -17,15 +17,15 @@ func appendTraceparent(b []byte, traceparent string) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, 12, protowire.BytesType), traceparent)
 }
 
-// tracedPacket is a packet in an entry that was sampled for tracing.
+// tracedPacket identifies one of an entry's packets that is being traced.
 type tracedPacket struct {
 	*timing.Packet
 	at   int // the packet's index in entry.packets
 	repo string
 }
 
-// trace records the packet that is about to be added to e, if the packet is traced. If the packet starts a new trace,
-// the result is the encoded traceparent field to append to the packet.
+// trace is called before a packet is added to e. If the packet is traced, it is recorded in e.traced. If the packet
+// starts a new trace, the result is an encoded traceparent field, which the caller must append to the packet.
 func (e *entry) trace(tracer timing.Tracer, repo []byte, p *wire.Packet) (field []byte) {
 	var x *timing.Packet
 	if len(p.Traceparent) > 0 {
@@ -48,7 +48,7 @@ func (e *entry) commitSpan(x *timing.Packet, repo string, arrived time.Duration)
 	return &timing.Span{Stage: timing.Commit, Packet: x, Start: end.Add(arrived - e.times.done), End: end, Partition: e.partition.id, Repo: repo}
 }
 
-// traceNext records the commit of a packet that a settlement in e has published.
+// traceNext records the commit span of a next packet, which was published by one of e's settlements.
 func (e *entry) traceNext(tracer timing.Tracer, repo, raw []byte) {
 	var p wire.Packet
 	if p.Parse(raw) != nil {
@@ -74,10 +74,10 @@ func (e *entry) tracePackets(failure intake.Failure, decided []repository.Publis
 	}
 }
 
-// rememberCommit records the average commit time of an applied entry's packets. The parameter now is the time of their
-// receipts, and sinceArrival holds the durations from arrival to receipt.
+// rememberCommit records how long the packets of an applied entry took to commit, on average. The parameter `now` is
+// the time at which their receipts were sent, and sinceArrival holds the durations from arrival to receipt.
 func (p *Partition) rememberCommit(e *entry, now time.Duration, sinceArrival *metric.Tally) {
-	took := e.times.done - e.times.filled // the default, for an entry whose packets were all published by settlements
+	took := e.times.done - e.times.filled // this value is used if all the entry's packets were published by settlements
 	if packets, total := sinceArrival.Total(); packets > 0 {
 		took = total/time.Duration(packets) - (now - e.times.done)
 	} else if len(e.settles) == 0 {

@@ -11,7 +11,7 @@ import (
 // while an erase is in flight (mayPropose), and checks each command that could carry erased bytes. This file checks
 // settlements and resends. Live output and comparison steps are checked in the functions that are passed to Command.
 
-// filterSettle returns s without the results, next packets and error of packets that may have been erased.
+// filterSettle checks which packets of s may have been erased. The returned settlement has no result, next packet or error text for those packets.
 func (p *Partition) filterSettle(s *repository.Settle) *repository.Settle {
 	if uint64(s.Token) > p.LastErase() {
 		return s

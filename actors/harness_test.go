@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// relayHarness is a relay on a fake raft and a state in memory. It leads all partitions.
+// relayHarness is a relay that uses a fake raft and an in-memory state. It leads all partitions.
 type relayHarness struct {
 	t        testing.TB
 	relay    *Relay

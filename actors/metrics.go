@@ -67,7 +67,7 @@ func newRelayMetrics(names namespace.Names) *relayMetrics {
 	return m
 }
 
-// countContentID counts a packet that gets a receipt, if its id is derived from its content.
+// countContentID is called when a packet gets a receipt. It counts the packet only if the packet's id is derived from its content.
 func (m *relayMetrics) countContentID(idByContent, duplicate bool) {
 	switch {
 	case !idByContent:
@@ -158,7 +158,7 @@ func (r *Relay) sendHeld(send metric.SendFunc) {
 	}
 }
 
-// newDepthCollector exports the waiting packets of groups at each scrape.
+// newDepthCollector returns a collector that exports each group's number of waiting packets.
 func (r *Relay) newDepthCollector(depths func() map[string][repository.Priorities]uint64) prometheus.Collector {
 	desc := metric.NewGroupDesc(r.cfg.Namespaces, "waystation_queue_depth", "Packets that wait in a group, by priority.", "priority")
 	return desc.Gauge(func(send metric.SendFunc) {

@@ -18,11 +18,11 @@ import (
 type Inheritance struct {
 	Depth       uint32
 	Root        string
-	Traceparent string // for next packets without their own traceparent; may be empty
+	Traceparent string // used for next packets that have no traceparent of their own; may be empty
 }
 
-// PrepareNext validates the packets that a settlement publishes, and encodes them with their repository, checksum and
-// inherited fields. repo is a stored name. PrepareNext keeps no reference to the given packets.
+// PrepareNext validates and encodes the packets that a settlement publishes. It adds the repository, a checksum and the inherited
+// fields to each packet. repo must be the repository's stored name. PrepareNext keeps no reference to the given packets.
 func (p *Partition) PrepareNext(repo string, packets []*waystationv1.CodePacket, from Inheritance) ([]repository.PublishPacket, *refuse.Refusal) {
 	out, size := make([]repository.PublishPacket, len(packets)), 0
 	for i, packet := range packets {

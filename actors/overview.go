@@ -20,7 +20,7 @@ func (r *Relay) TakeAccepted() map[namespace.ID]uint64 {
 	return sum
 }
 
-// Answers returns the histogram of receipt latencies and the number of refusals, both since this node started.
+// Answers returns the histogram of receipt latencies and the number of refusals. Both cover the time since this node started.
 func (r *Relay) Answers() (receipts metric.Counts, refusals uint64) {
 	return r.metrics.publishDuration.Counts(), r.metrics.refusals.Load()
 }
@@ -28,7 +28,7 @@ func (r *Relay) Answers() (receipts metric.Counts, refusals uint64) {
 // Full describes a repository whose packets are refused because its backlog or its namespace is full.
 type Full struct {
 	Repo   string // stored name
-	Group  string // plain name of the group that the backlog waits for, if any
+	Group  string // the group that the backlog waits for, if any; the name has no namespace prefix
 	Reason string // the reason for the refusal
 
 	at time.Duration // the time of the last refusal
@@ -62,8 +62,8 @@ func (r *Relay) noteFull(repo []byte, group, reason string) {
 	}
 }
 
-// FullRepositories lists the repositories that were refused for a full backlog or namespace within the last minute.
-// The list is unsorted. The method must be called regularly, because it also deletes the records of older refusals.
+// FullRepositories lists the repositories whose packets were refused in the last minute because a backlog or namespace
+// was full. The list is unsorted. Call this method regularly, because it also deletes the records of older refusals.
 func (r *Relay) FullRepositories() []Full {
 	r.full.mu.Lock()
 	defer r.full.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 // the log, the followers, the spill, snapshots and backups carry the packed bytes.
 type packer struct {
 	partition *Partition
-	allowed   bool // the partition has reached repository.LevelPacked, and Config.NeverPack is not set
+	allowed   bool // true if the partition has reached repository.LevelPacked and Config.NeverPack is not set
 	// owed is the number of bytes that must still be packed to reach Config.PackShare. Packets are packed while owed is positive.
 	owed float64
 

@@ -145,8 +145,8 @@ func (p *Partition) signalDrained() {
 	}
 }
 
-// quitLoop answers all waiting callers. The outcome of the entries in flight is reported as unknown,
-// and a later report of the Proposer is ignored.
+// quitLoop answers all waiting callers. It reports the outcome of each entry in flight as unknown. If the Proposer
+// reports on such an entry later, that report is ignored.
 func (p *Partition) quitLoop() {
 	p.endTerm(refuse.Stopping)
 	p.answerFinishedEntry()

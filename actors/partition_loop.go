@@ -147,10 +147,9 @@ func (p *Partition) fillEntry(e *entry) bool {
 	return true
 }
 
-// lingers reports whether the next entry waits for the node's beat, and sets the timer if so. Only
-// a small entry without urgent commands lingers. Without followers a round trip is short, so
-// settlements and grants are not urgent either. With a far majority, mayPropose has already spaced the
-// entries. The caller holds p.mu.
+// lingers reports whether the next entry should wait for the node's beat, and sets the timer if so. An entry lingers only if it is
+// small and has no urgent commands. If the partition has no followers, commits are fast, so settlements and grants do not count as
+// urgent. If the majority is far, no entry lingers, because mayPropose has already delayed the entry. The caller holds p.mu.
 func (p *Partition) lingers(urgent bool, pending int) bool {
 	l := &p.loop
 	if p.commandsLinger = p.relay.hasNoFollowers(p.group); p.commandsLinger {

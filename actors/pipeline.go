@@ -22,8 +22,8 @@ const (
 // pipeline holds a partition's entries in flight, oldest first.
 //
 // On a local network only one entry is in flight, because CPU and disk dominate the commit time, and more entries would
-// only be smaller. With a far majority, this rule would make a packet wait half a round trip for the previous entry. So
-// such a partition proposes on every beat instead (ADR 0053).
+// only be smaller. If the majority is far away, this rule would make a packet wait half a round trip for the previous
+// entry. So such a partition proposes on every beat instead (ADR 0053).
 type pipeline struct {
 	entries    fifo.Queue[*entry]
 	spare      []*entry
@@ -49,7 +49,7 @@ func (p *Partition) emptyEntry() *entry {
 	return q.spare[len(q.spare)-1]
 }
 
-// addInFlight moves e, which emptyEntry has returned, to the entries in flight.
+// addInFlight moves e from the spare list to the entries in flight. e must be the result of emptyEntry.
 func (p *Partition) addInFlight(e *entry) {
 	q := &p.loop.pipeline
 	q.spare = slices.Delete(q.spare, len(q.spare)-1, len(q.spare))
@@ -67,7 +67,7 @@ func (p *Partition) removeOldest() *entry {
 	return e
 }
 
-// recycle keeps an answered entry for reuse. A partition with a near majority keeps at most nearEntries spare entries.
+// recycle keeps an answered entry for reuse. If the majority is near, the partition keeps at most nearEntries spare entries.
 func (q *pipeline) recycle(e *entry) {
 	e.reset()
 	if q.isFar() || len(q.spare) < nearEntries {

@@ -18,7 +18,7 @@ func majorityAt(roundTrip time.Duration) func(*Config) {
 	return func(c *Config) { c.QuorumRoundTrip = func(storage.RaftGroupID) time.Duration { return roundTrip } }
 }
 
-// offerOneByOne offers the positions 1 to n of the repository "r". It waits until the relay is idle between the packets.
+// offerOneByOne offers n packets, at the positions 1 to n, to the repository "r". Between two packets it waits until the relay is idle.
 func (h *relayHarness) offerOneByOne(sink Sink, n uint64, content string) {
 	for i := range n {
 		h.offer(sink, i, actorstest.PositionedPacket("r", "p", 1, i+1, content))
@@ -72,7 +72,7 @@ func TestDroppedEntryBetweenEntriesInFlight(t *testing.T) {
 	})
 }
 
-// A change of leader leaves the outcome of every entry in flight unknown, and the resends are duplicates.
+// After a change of leader, the outcome of every entry in flight is unknown. When the packets are sent again, they must be recognised as duplicates.
 func TestChangeOfLeaderWithEntriesInFlight(t *testing.T) {
 	withRelay(t, majorityAt(20*time.Millisecond), func(t *testing.T, h *relayHarness) {
 		const packets = 5

@@ -169,7 +169,7 @@ func readStored(log *raftlog.Log, g storage.RaftGroupID, applied func() (uint64,
 	return f, nil
 }
 
-// storedRecord returns the record of the last replica of g that this node has had, if any.
+// storedRecord returns the record of this node's most recent replica of group g, if the node has ever had such a replica.
 func storedRecord(log *raftlog.Log, g storage.RaftGroupID) (r storage.ReplicaRecord, found bool, err error) {
 	records, err := log.Replicas()
 	if err != nil {
@@ -183,7 +183,7 @@ func storedRecord(log *raftlog.Log, g storage.RaftGroupID) (r storage.ReplicaRec
 	return r, false, nil
 }
 
-// groupKey returns the key of a node record about one group.
+// groupKey returns the key under which this node stores a record about group g.
 func groupKey(prefix string, g storage.RaftGroupID) []byte {
 	return binary.BigEndian.AppendUint32([]byte(prefix), uint32(g))
 }

@@ -10,8 +10,8 @@ import (
 const (
 	// cacheSizingInterval is the time between two adjustments of the caches.
 	cacheSizingInterval = 250 * time.Millisecond
-	// A cache grows only if its far reads (see cacheDemand) in one interval reach both minFarReadBytes and
-	// 1/farReadDivisor of the applied bytes. Occasional lookups and retries use the disk.
+	// A cache grows only if the far reads (see cacheDemand) of one interval total at least minFarReadBytes. They must also
+	// total at least 1/farReadDivisor of the applied bytes. So occasional lookups and retries read from the disk.
 	minFarReadBytes = 64 << 10
 	farReadDivisor  = 32
 )
@@ -30,7 +30,7 @@ type cacheDemand struct {
 	mu        sync.Mutex
 	readBytes int64 // the bytes of the far reads in the current interval
 	farthest  int64 // the extra cache bytes that would have covered all far reads
-	since     int64 // logSizes.totalBytes at the first far read
+	since     int64 // the value that logSizes.totalBytes had at the first far read
 	wanted    int64
 }
 

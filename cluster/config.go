@@ -67,8 +67,7 @@ type Config struct {
 	// only replica of a group is never held.
 	HoldAtStart bool
 
-	// Zone returns the zone of a replica's node, or "" if it has none or is unknown. It must be fast.
-	// nil means that there are no zones.
+	// Zone returns the zone of a replica's node, or "" if the node is unknown or has no zone. It must be fast. If Zone is nil, there are no zones.
 	Zone func(g storage.RaftGroupID, r storage.ReplicaID) string
 
 	// Transport connects to other nodes. It may be nil if there are none.
@@ -88,8 +87,8 @@ type Config struct {
 	// until it is applied, usually when the next append has carried its commit index. A cache
 	// always keeps the newest entry.
 	CacheBytes, FollowerCacheBytes int64
-	// ExtraCacheBytes is shared by the caches of the groups that read entries too old for a cache of CacheBytes; see
-	// cachesizer.go. It may be 0.
+	// ExtraCacheBytes is additional cache memory that all groups share. A group gets a part of it if the group reads
+	// entries that are too old for its normal cache of CacheBytes; see cachesizer.go. It may be 0.
 	ExtraCacheBytes int64
 	// GroupLogBytes is the size, in payload bytes, at which a group's log is truncated to about
 	// half. TotalLogBytes is the same limit for all groups together. Payloads that are still needed

@@ -24,9 +24,8 @@ const (
 	maxCatchUpWait = 100 * time.Millisecond
 )
 
-// fetcher is a goroutine that reads uncached entries for the raft cores, so that no driver waits for the disk. An
-// engine has three fetchers: for paced jobs of near replicas, for paced jobs of far replicas, and for all other
-// jobs.
+// fetcher is a goroutine that reads uncached entries for the raft cores, so that no driver waits for the disk. An engine has three
+// fetchers. One runs the paced jobs for near replicas, one runs the paced jobs for far replicas, and one runs all other jobs.
 type fetcher struct {
 	engine *Engine
 	wakeup chan struct{} // capacity 1: a request was queued, or catch-up bytes were acknowledged
@@ -133,7 +132,7 @@ func (f *fetcher) read(req fetchRequest) (result fetchResult, bytes int) {
 	return fetchResult{job, entries, err}, bytes
 }
 
-// catchUpBytes returns the unacknowledged bytes that all running groups have fetched, either for far replicas or for near replicas.
+// catchUpBytes returns how many fetched bytes are unacknowledged in all running groups. The argument selects either the far or the near replicas.
 func (e *Engine) catchUpBytes(far bool) (n int64) {
 	for _, g := range e.allGroups() {
 		if g.failure.Load() == nil {
@@ -166,10 +165,9 @@ func (f *fetcher) publish(unacked *atomic.Int64, n int64) {
 // unwrittenPoll is how often Entries retries reading an entry that was evicted from the cache but is not yet in the log.
 const unwrittenPoll = 5 * time.Millisecond
 
-// Entries returns entries in [lo, hi) of group g, for a transport that could not keep them in memory.
-// The result is limited to maxBytes, but has at least one entry. The entries are shared and must not
-// be modified. A later leader may have written them. The call may read the disk, and waits at most
-// Config.HandoverAfter for the log writer.
+// Entries returns entries in [lo, hi) of group g. A transport calls it if it could not keep the entries in memory. The
+// result is limited to maxBytes, but has at least one entry. The entries are shared and must not be modified. They may have
+// been written by a later leader. The call may read the disk, and waits at most Config.HandoverAfter for the log writer.
 func (e *Engine) Entries(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	gr := e.group(g)
 	if gr == nil || gr.leaderTerm.Load() == 0 {

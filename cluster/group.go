@@ -26,7 +26,7 @@ type raftGroup struct {
 	core           *replica.Replica
 	lastProposal   uint64
 	readRounds     readRounds
-	ticksToMeasure int             // ticks until the next measureDistance
+	ticksToMeasure int             // the number of ticks until measureDistance measures again
 	alignedTerm    uint64          // the leader term whose heartbeats are aligned with other groups'
 	stagedSnapshot *stagedSnapshot // just passed to raft, not yet accepted or declined
 

@@ -18,17 +18,16 @@ import (
 var (
 	// errNoDelegate means that the leader must send a snapshot itself.
 	errNoDelegate = errors.New("no replica near the receiver has sent the snapshot")
-	// The reasons for which a replica declines a delegation.
+	// A replica returns one of these errors when it declines a delegation.
 	errDelegateNotNear = errors.New("this replica is not much nearer to the receiver than the leader is")
 	errDelegateDiffers = errors.New("this replica's state does not fit the leader's request")
 )
 
-// A delegate outside the receiver's zone must be nearerBy times nearer to the receiver than the leader is.
+// A replica outside the receiver's zone may be a delegate only if its round trip to the receiver is at most 1/nearerBy of the leader's round trip.
 const nearerBy = 4
 
-// delegate asks a replica near the receiver to send the snapshot. It returns errNoDelegate if there is
-// no such replica, or all have failed. The leader keeps the entries after the snapshot, as for its own
-// snapshots, but does not pin its log.
+// delegate asks a replica near the receiver to send the snapshot. It returns errNoDelegate if there is no such replica, or if all such replicas
+// have failed. The leader keeps the entries that follow the snapshot, as it does when it sends a snapshot itself. It does not pin its log.
 func (t *snapshotTransfer) delegate() error {
 	for _, d := range t.sender.delegations(t.req) {
 		if err := t.checkStillNeeded(); err != nil {
@@ -64,9 +63,9 @@ func (s *snapshotSender) delegations(req *snapshotRequest) (list []replica.Deleg
 	return list
 }
 
-// mayBeNear reports whether a replica may be a better sender than this leader: it is in the receiver's zone and the leader
-// is not, or it may be much nearer to the receiver. The returned duration is for Delegation.Within, which only the delegate
-// can check. A replica is ruled out if the leader's round trips to it and to the receiver differ by more than that duration.
+// mayBeNear reports whether a replica may be a better sender than this leader. That is the case if the replica is in the receiver's zone and the
+// leader is not, or if the replica may be much nearer to the receiver. The returned duration becomes Delegation.Within, which only the delegate
+// can check. The replica cannot be near if the leader's round trips to the replica and to the receiver differ by more than that duration.
 func (g *raftGroup) mayBeNear(id, receiver storage.ReplicaID) (within time.Duration, ok bool) {
 	e := g.engine
 	if zoneOf := e.cfg.Zone; zoneOf != nil {
@@ -84,7 +83,7 @@ func (g *raftGroup) mayBeNear(id, receiver storage.ReplicaID) (within time.Durat
 	return within, known && alsoKnown && e.links.Window(g.id, receiver) > 0 && (toReceiver-toOther).Abs() < within
 }
 
-// isQueued reports whether a replica itself waits for a snapshot.
+// isQueued reports whether a snapshot for the given replica is in the queue.
 func (s *snapshotSender) isQueued(to snapshotReceiver) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,8 +138,8 @@ type delegatedRequest struct {
 	done chan error // buffered for the one result
 }
 
-// acceptDelegation sends a snapshot in the leader's place, and returns the result. It returns ErrBusy
-// if this node sends another snapshot for longer than Config.SnapshotWait.
+// acceptDelegation sends a snapshot in the leader's place, and returns the result. It returns ErrBusy if this node is
+// still busy with another snapshot after Config.SnapshotWait.
 func (s *snapshotSender) acceptDelegation(g *raftGroup, d replica.Delegation) error {
 	e := s.engine
 	if rtt, known := e.links.RoundTripTo(g.id, d.Receiver); d.Within > 0 && (!known || rtt > d.Within) {
@@ -165,8 +164,8 @@ func (s *snapshotSender) acceptDelegation(g *raftGroup, d replica.Delegation) er
 	}
 }
 
-// delegateLoop sends the delegated snapshots, so that Engine.Stop waits for their views to be closed. It is
-// separate from snapshotSender.loop, because two nodes may delegate to each other at the same time.
+// delegateLoop sends the delegated snapshots. Engine.Stop waits for this loop, and thus until the snapshots' views are
+// closed. The loop is separate from snapshotSender.loop, because two nodes may delegate to each other at the same time.
 func (s *snapshotSender) delegateLoop() {
 	for {
 		select {

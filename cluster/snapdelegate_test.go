@@ -20,12 +20,12 @@ import (
 type geography struct {
 	zones     [4]string
 	positions [4]time.Duration
-	crowded   bool // all links are congested
-	// refuse, if set, fails the snapshots and delegations for which it returns true.
+	crowded   bool // if true, all links are congested
+	// If this function is set and returns true for a snapshot or a delegation, that transfer fails.
 	refuse func(from int, m *pb.Message) bool
 
 	mu      sync.Mutex
-	senders []int // the nodes whose snapshots node 3 has installed
+	senders []int // the nodes that have sent a snapshot which node 3 then installed
 }
 
 // placedTransport is a memTransport that implements cluster.Links.

@@ -79,7 +79,7 @@ type snapshotFailure struct {
 }
 
 const (
-	// maxUnanswered limits the snapshots for far replicas that are sent and not yet answered.
+	// maxUnanswered limits how many snapshots may have been sent to far replicas without an answer yet.
 	maxUnanswered = 8
 	// maxRetryDoublings limits the back-off after failures, which starts at one election timeout.
 	maxRetryDoublings = 3
@@ -132,9 +132,8 @@ func (s *snapshotSender) loop() {
 	}
 }
 
-// next returns the first request that is due. Otherwise it returns the time until the next request is
-// due, or 0 if no request is delayed. A group has one attempt at a time, so that the receiver of one
-// snapshot can be the delegate for the next.
+// next returns the first request that is due. If none is due, it returns the time until the next request is due, or 0 if no request is
+// delayed. Each group sends one snapshot at a time, so that the receiver of one snapshot can be the delegate for the next snapshot.
 func (s *snapshotSender) next() (req *snapshotRequest, wait time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 var (
 	// errNoSpaceToPinLog aborts a snapshot that prevents truncation on a full disk.
 	errNoSpaceToPinLog = errors.New("the disk is too full to keep the log while a snapshot is sent")
-	// errLinkTooSlow aborts a snapshot that would pin the log without limit.
+	// errLinkTooSlow aborts a snapshot transfer that would otherwise prevent the log's truncation indefinitely.
 	errLinkTooSlow = errors.New("more was published during the transfer than the log keeps: the link to the replica's node is too narrow for this load")
 	// errSnapshotObsolete cancels a snapshot whose receiver can continue from the log.
 	errSnapshotObsolete = errors.New("the replica no longer needs a snapshot")
@@ -234,7 +234,7 @@ func (t *snapshotTransfer) closeView() {
 	}
 }
 
-// holdLog keeps the entries after raftGroup.bytesAtSnapshot for the receiver, until releaseLog.
+// holdLog keeps the entries that follow the snapshot (see raftGroup.bytesAtSnapshot) until releaseLog is called, because the receiver will need them.
 func (r *snapshotRequest) holdLog() {
 	r.group.snapshotTo.Store(uint64(r.to.replica))
 	r.group.snapshotSends.Add(1)

@@ -12,7 +12,7 @@ const timedCheckInterval = 5 * time.Second
 // The thresholds of a timed check, as fractions of Config.SettledLogBytes.
 const (
 	quietGrowthDivisor = 1024 // logs that grow less between two checks are quiet
-	minDrainDivisor    = 8    // a backlog counts as draining if it shrinks by this much between two checks
+	minDrainDivisor    = 8    // a backlog counts as draining if it shrinks by this fraction between two checks
 	minTimedLogDivisor = 4    // smaller logs are not worth a flush of the state
 )
 
@@ -40,7 +40,7 @@ type logCensus struct {
 	written, retained int64 // bytes
 	// live estimates how many of the retained bytes are still needed.
 	live int64
-	// backlog is the sum of SpillPlanner.LiveBytes. Unlike the field live, it is not capped at the size of the logs.
+	// backlog is the sum of SpillPlanner.LiveBytes. Unlike logCensus.live, it is not capped at the size of the logs.
 	backlog int64
 	// held is set if a truncation waits for a lagging replica or a snapshot.
 	held bool
@@ -124,7 +124,7 @@ func (n *logCensus) differsFrom(before *logCensus) bool {
 	return false
 }
 
-// plan returns the truncations of a check, and the budget of their spills.
+// plan returns the truncations that this check should make, and the number of bytes that their spills may copy.
 //
 // While workers are reducing the live bytes, little or nothing is copied, because the remaining packets will soon be
 // settled. Once the workers have stopped and at most an eighth of the log is live, the live bytes of all groups are

@@ -235,8 +235,8 @@ func (t *truncator) holdLimit(g *raftGroup) int64 {
 	return total / groupCount
 }
 
-// snapshotGoesFar reports whether the receiver of g's newest snapshot is far. A congested link counts only
-// between zones, because within a zone it cannot be distinguished from a busy node.
+// snapshotGoesFar reports whether the receiver of g's newest snapshot is far. A congested link makes the receiver far
+// only if the receiver is in another zone, because within a zone congestion cannot be distinguished from a busy node.
 func (g *raftGroup) snapshotGoesFar() bool {
 	e, to := g.engine, storage.ReplicaID(g.snapshotTo.Load())
 	if e.links.Window(g.id, to) == 0 {
@@ -246,8 +246,7 @@ func (g *raftGroup) snapshotGoesFar() bool {
 	return distance.Far(roundTrip) || e.cfg.Zone != nil && e.cfg.Zone(g.id, to) != e.cfg.Zone(g.id, g.replica)
 }
 
-// outrunsFarReceiver reports whether g's log has grown beyond holdLimit since a snapshot for a far
-// replica was taken.
+// outrunsFarReceiver reports whether g's log has grown by more than holdLimit since a snapshot was taken for a far replica.
 func (t *truncator) outrunsFarReceiver(g *raftGroup) bool {
 	return g.snapshotGoesFar() && t.heldBytes(g) > t.holdLimit(g)
 }
@@ -266,10 +265,9 @@ func (t *truncator) heldBytes(g *raftGroup) int64 {
 	return held
 }
 
-// holdPressure measures how much log the leader keeps for a snapshot's receiver, on a scale from 0 to 1. The
-// result rises from 0 at the fraction holdPressureFrom of holdLimit to 1 at holdLimit. Beyond that limit the
-// receiver will need another snapshot. The result is 0 if no snapshot is being sent. It is also 0 for a far
-// receiver, so that a slow link does not slow the other zones.
+// holdPressure measures how much log the leader keeps for a snapshot's receiver, on a scale from 0 to 1. The result is 0 up to
+// holdPressureFrom * holdLimit, and reaches 1 at holdLimit. Beyond that limit the receiver will need another snapshot. The
+// result is 0 if no snapshot is being sent. It is also 0 for a far receiver, so that a slow link does not slow the other zones.
 //
 // Only snapshots hold the log. Backups and other long reads that need payloads spill them first.
 func (t *truncator) holdPressure(g *raftGroup) float64 {

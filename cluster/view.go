@@ -21,7 +21,7 @@ type StateView struct {
 	Conf         replica.Conf
 }
 
-// Close releases the view, which may be nil.
+// Close releases the view. It does nothing if the view is nil.
 func (p *StateView) Close() {
 	if p != nil && p.State != nil {
 		_ = p.State.Close() // read-only, so an error loses no data

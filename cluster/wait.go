@@ -29,7 +29,7 @@ func (e *Engine) await(start func(done func())) error {
 	return nil
 }
 
-// writeSynced has the log writer call the given function on a batch, and waits until that batch is synced.
+// writeSynced passes the given function to the log writer, which calls it to fill a batch. writeSynced then waits until that batch is synced.
 func (e *Engine) writeSynced(stage func(*raftlog.LogBatch)) error {
 	return e.await(func(done func()) { e.writer.enqueueSynced(stage, done) })
 }

@@ -228,8 +228,8 @@ func (w *damageWatcher) report(g RaftGroupID, t suspectTable) {
 	w.onDamage(Damage{Group: g, Err: err})
 }
 
-// findDamagedGroups reads a table and returns the groups whose records are damaged. It returns no groups if the
-// table is intact, if the damage cannot be confined to particular groups, or after a transient error.
+// findDamagedGroups reads a table and returns the groups whose records are damaged. It returns no groups if the table
+// is intact, if the damage cannot be confined to particular groups, or if a transient error has occurred.
 func (w *damageWatcher) findDamagedGroups(ctx context.Context, o sstable.ReaderOptions, t suspectTable) ([]RaftGroupID, error) {
 	within := w.overlappingGroups(t)
 	wholeTable := func(err error) ([]RaftGroupID, error) {

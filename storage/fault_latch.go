@@ -53,8 +53,7 @@ func (f *faultLatch) Arm() error {
 	return f.Get()
 }
 
-// FaultOr returns the fault if there is one, and err otherwise. Pebble's errors after a fault are
-// less informative than the fault.
+// FaultOr returns the store's recorded fault, or err if there is no fault. The fault is preferred because it says more than Pebble's later errors.
 func (f *faultLatch) FaultOr(err error) error {
 	return cmp.Or(f.Get(), err)
 }

@@ -101,8 +101,8 @@ func (e *FileError) Unwrap() error { return e.Err }
 // discards freed blocks. On ext4, this size causes a delay of 10 ms.
 const MaxRemovalStep = 16 << 20
 
-// ShrinkFile shortens a file by the given number of bytes, and returns the new size. It returns 0 if the file
-// should be removed instead. It keeps the first block, because a segment without its header counts as damaged.
+// ShrinkFile shortens a file by the given number of bytes, and returns the new size. If it returns 0, the caller should
+// remove the file instead. ShrinkFile keeps the first block, because a segment that has no header counts as damaged.
 func ShrinkFile(path string, step int64) int64 {
 	info, err := os.Stat(path)
 	if err != nil || info.Size()-step <= BlockSize || os.Truncate(path, info.Size()-step) != nil {

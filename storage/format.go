@@ -25,8 +25,8 @@ const (
 
 const formatFile = "FORMAT"
 
-// CheckFormat checks that dir holds the named store, with a format version in [oldest, newest]. In a new folder it
-// durably writes the FORMAT file with the oldest version, before any other file exists.
+// CheckFormat checks that dir holds the named store, and that the store's format version is in [oldest, newest]. If the
+// folder is new, CheckFormat durably records the oldest version in the FORMAT file, before any other file exists.
 func CheckFormat(fs FS, dir, name string, oldest, newest int) error {
 	if err := mkdirDurable(fs, dir); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage/internal/disktest"
 )
 
-// Each read of an intact table fails in turn with an out-of-memory error. The watcher must not report damage.
+// The test injects an out-of-memory error into each read of an intact table, one read at a time. The watcher must not report damage.
 func TestWatcherTakesNoPassingErrorForDamage(t *testing.T) {
 	p := newProbed(t, writtenState(t, 100))
 	shared := p.w.groupRanges

@@ -65,9 +65,9 @@ func (s *rangeSnapshot) Close() error {
 // node flush by itself first, and lets one call cover several snapshots.
 const releaseDelay = time.Second
 
-// deleteReleasedTables deletes the replaced tables that were kept only for range snapshots that are now closed.
-// Pebble (2.1.7, EventuallyFileOnlySnapshot.Close) deletes such tables only after the next flush or compaction,
-// which may never happen on an idle node or a full disk.
+// deleteReleasedTables deletes replaced tables after the last range snapshot that needed them has been closed. Pebble
+// (2.1.7, EventuallyFileOnlySnapshot.Close) deletes such tables only after the next flush or compaction, which may
+// never happen on an idle node or a full disk.
 func (p *pebbleKV) deleteReleasedTables() {
 	p.releaseMu.Lock()
 	defer p.releaseMu.Unlock()

@@ -10,18 +10,17 @@ import (
 )
 
 const (
-	// ReadAheadBytes is the size of a piece, the unit of read-ahead. It is small because Linux truncates a request that
-	// exceeds the device's largest transfer, and because a queued write must wait for the whole piece.
+	// ReadAheadBytes is the size of the pieces in which a file is read ahead. A piece is small because Linux truncates a
+	// request that exceeds the device's largest transfer, and because a queued write must wait for the whole piece.
 	ReadAheadBytes = 256 << 10
 	// readsBeforeReadAhead is the number of reads in a piece after which the whole piece is likely to be needed.
 	readsBeforeReadAhead = 3
-	// readAheadFactor limits the bytes that are read ahead for each byte that is read. Without it, read-ahead
-	// would fill the disk's queue at once, because the first lanes of a backlog touch all pieces.
+	// At most readAheadFactor bytes are read ahead for each byte that a caller reads. Without this limit, read-ahead would
+	// fill the disk's queue at once, because the first lanes of a backlog touch all pieces.
 	readAheadFactor = 4
 	// maxSmallRead is the size of the largest read that can trigger read-ahead. Larger reads are efficient without it.
 	maxSmallRead = ReadAheadBytes / 4
-	// readAheadMemory is the time without reads after which a file's pieces are read ahead again,
-	// for example for another consumer group.
+	// If a file has not been read for readAheadMemory, its pieces may be read ahead again, for example when another consumer group needs them.
 	readAheadMemory = time.Minute
 )
 
@@ -29,15 +28,15 @@ const (
 // The kernel's own read-ahead does not help with a backlog: the whole file is read, but lane by lane instead of
 // sequentially.
 //
-// Each piece is requested once. So even if the page cache drops the pieces before they are used, the
-// waste is one pass over the file. The request is only a hint: damage elsewhere in a piece fails no
-// read. A store has one ReadAhead, which is safe for concurrent use.
+// Each piece is requested only once. So even if the page cache drops the pieces before they are used, at most one pass
+// over the file is wasted. The request is only a hint, so a read succeeds even if another part of its piece is damaged.
+// A store has one ReadAhead, which is safe for concurrent use.
 type ReadAhead struct {
 	mu     sync.Mutex
 	credit int64 // the number of bytes that may be read ahead now
 }
 
-// FilePieces counts the reads in the pieces of one file. ReadAhead.mu guards it.
+// FilePieces counts how often each piece of one file has been read. ReadAhead.mu guards it.
 type FilePieces struct {
 	reads    map[int64]int // the read count per piece offset; negative once the piece has been read ahead
 	lastRead time.Time

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/storage/raftlog"
 )
 
-// hintFS simulates a page cache that only Prefetch calls (hints) fill. Each hint returns an error, which must not make any read fail.
+// hintFS simulates a page cache that is filled only by hints, which are calls of Prefetch. Each hint returns an error, but all reads must still succeed.
 type hintFS struct {
 	vfs.FS
 	mu                  sync.Mutex
@@ -44,7 +44,7 @@ func (fs *hintFS) wrap(f vfs.File, err error) (vfs.File, error) {
 	return &hintFile{File: f, fs: fs}, nil
 }
 
-// take returns the number of reads that no hint covered and the number of hinted bytes, and resets both counters.
+// take returns two counters and resets them: how many reads were not covered by a hint, and how many bytes were hinted.
 func (fs *hintFS) take() (misses, hintedBytes int64) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()

@@ -45,7 +45,7 @@ var errScrubUnfinished = errors.New("old tables have not reached the lowest leve
 // ReplacedFiles are the files that State.Scrub has replaced. They are deleted when their last
 // reader is closed.
 type ReplacedFiles struct {
-	wait func(context.Context) error // nil if no file was replaced; a function keeps Pebble's types out of this struct (see FaultRecorder)
+	wait func(context.Context) error // nil if no file was replaced; it is a function so that this struct has no Pebble types (see FaultRecorder)
 }
 
 // Scrub rewrites the tables that may hold values in [lower, upper) which were deleted, overwritten

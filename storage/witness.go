@@ -14,8 +14,8 @@ import (
 // WitnessFile is the name of a SyncWitness's file.
 const WitnessFile = "SYNCED"
 
-// SyncWitness stores, in a separate file, the sequence number of the last frame that the log
-// synced, or of the last batch that the state flushed.
+// SyncWitness stores a sequence number in a separate file. For the log, it is the number of the last synced frame. For
+// the state, it is the number of the last flushed batch.
 //
 // At startup, a store's own files cannot show whether their end was torn by a power loss, or was
 // complete and damaged later: both end in a wrong checksum. In Pebble's manifest, for example, a
@@ -93,7 +93,7 @@ func (w *SyncWitness) check(store string, next uint64) error {
 	}
 }
 
-// Close closes the file. The witness may be nil.
+// Close closes the file. It does nothing if w is nil.
 func (w *SyncWitness) Close() error {
 	if w == nil {
 		return nil

@@ -41,8 +41,8 @@ func (s *State) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 
 var packedBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// Unpack decompresses a packed payload and appends the packet to dst. An error wraps ErrDamaged. All replicas get the
-// same error, because the payload has passed its checksum.
+// Unpack decompresses a packed payload and appends the packet to dst. Any error wraps ErrDamaged. The payload has
+// already passed its checksum, so if Unpack fails on one replica, it fails on all replicas.
 func Unpack(ref repository.Ref, dst, payload []byte) ([]byte, error) {
 	packet, err := wire.Unpack(dst, payload)
 	if err != nil {
@@ -61,9 +61,9 @@ func (s *State) StoredPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	return dst, err
 }
 
-// PayloadSpan reads several payloads of one run at once, without unpacking them. refs must be in ascending order.
-// PayloadSpan appends all bytes from the start of the first payload to the end of the last payload to dst. It
-// returns false if a payload is unreadable or fails its checksum. Call Payload to get the reason.
+// PayloadSpan reads several payloads of one run without unpacking them, and appends their whole byte range, including
+// any gaps, to dst. refs must be in ascending order. The result is false if a payload is unreadable or fails its
+// checksum. The caller can then get the reason from Payload.
 func (s *State) PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool) {
 	start, all, last := len(dst), refs[0], refs[len(refs)-1]
 	all.Length = last.Offset + last.Length - all.Offset

@@ -197,15 +197,14 @@ func (s *State) View(f func(m *repository.View) error) error {
 	return f(&s.machine.View)
 }
 
-// Read is like View, but for a function that cannot fail.
+// Read is like View, except that f returns no error.
 func (s *State) Read(f func(m *repository.View)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.machine.View)
 }
 
-// ViewSnapshot calls f with a view of a snapshot of the partition, for long reads. Apply continues
-// meanwhile.
+// ViewSnapshot calls f with a view of a snapshot of the partition. Use it for long reads, because it does not block Apply.
 func (s *State) ViewSnapshot(f func(m *repository.View) error) error {
 	snapshot := s.db.SnapshotRange(s.lower, s.upper)
 	defer snapshot.Close()
@@ -240,8 +239,8 @@ func (s *State) Installed() error {
 	return nil
 }
 
-// WrapError adds the partition's number to err. A damaged record also becomes storage.ErrCorrupt,
-// which makes the raft engine quarantine the replica. It returns nil for nil.
+// WrapError adds the partition's number to err, or returns nil if err is nil. If err reports a damaged record, the
+// result matches storage.ErrCorrupt, which makes the raft engine quarantine the replica.
 func (s *State) WrapError(err error) error {
 	if err == nil {
 		return nil

@@ -21,14 +21,14 @@ var refusedTooManyWatches = &refuse.Refusal{
 	Message: "too many calls wait for packets of this partition; call again later with the same packet id",
 }
 
-// Watch lets a caller wait for the settlement of a packet. Done is closed when the packet may be settled or dead.
-// Done is also closed by a deletion, seek or purge of the group, and when this node stops leading the partition.
+// Watch lets a caller wait for the settlement of a packet. Done is closed when the packet may be settled or dead. Done is also
+// closed when the group is deleted, when a seek or purge changes the group, and when this node stops leading the partition.
 type Watch struct {
 	Done <-chan struct{}
 
 	done     chan struct{}
 	group    repository.GroupID
-	keys     []string // the state keys of the lane, of the packet's dead letter, and perhaps of its output
+	keys     []string // the keys of the watched records: the lane, the packet's dead letter and, optionally, the packet's output
 	priority repository.Priority
 	seq      repository.Seq
 }

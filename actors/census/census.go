@@ -22,10 +22,10 @@ type Partition interface {
 // Census counts in the partitions that this node leads. It is safe for concurrent use. Stop must be
 // called.
 type Census struct {
-	// LimitedBy returns the limit for which a group waits in a partition, and the time at which the group's hold ends. It
-	// is optional, and must be set before the first count.
+	// LimitedBy returns the name of the limit that delays a group in a partition, and the time at which the group's hold
+	// ends. It may be nil. Set it before the Census first counts the groups.
 	LimitedBy func(repository.PartitionID, repository.GroupID) (limit string, heldUntilMs int64)
-	// OldestLeases returns the repositories with each group's oldest leases. It is optional, and must be set before the first Watch.
+	// OldestLeases returns, for each group, the repositories that have the oldest leases. It may be nil. Set it before Watch is first called.
 	OldestLeases func(p repository.PartitionID, limit int) map[repository.GroupID][]string
 
 	partitions []Partition

@@ -13,7 +13,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Add adds x, a group's counts in one partition, to the group's total.
+// Add adds a group's counts from one partition (x) to the group's total (sum).
 func Add(sum, x *peerv1.CountedGroup) {
 	sum.Unsettled, sum.InFlight, sum.Delayed, sum.Dead = sum.Unsettled+x.Unsettled, sum.InFlight+x.InFlight, sum.Delayed+x.Delayed, sum.Dead+x.Dead
 	sum.OldestMs, sum.Counting = earlier(sum.OldestMs, x.OldestMs), sum.Counting || x.Counting
@@ -46,8 +46,8 @@ func (c *Census) Groups(ctx context.Context, ns namespace.ID) (list []*peerv1.Co
 	return list
 }
 
-// Waits returns two values for each group: the log time at which its oldest unsettled packet was accepted, and the number of packets
-// that debounce delays. Waits covers the partitions that this node leads, omits zeros, and blocks like Groups.
+// Waits returns two values for each group: the log time at which its oldest unsettled packet was accepted, and the number of packets that
+// debounce delays. Only non-zero values are returned. Waits reads the partitions that this node leads, and blocks in the same way as Groups.
 func (c *Census) Waits(ctx context.Context) (oldest map[string]int64, debounced map[string]uint64) {
 	led, scope := c.led(), repository.Scope{All: true}
 	oldest, debounced = map[string]int64{}, map[string]uint64{}
@@ -64,7 +64,7 @@ func (c *Census) Waits(ctx context.Context) (oldest map[string]int64, debounced 
 	return oldest, debounced
 }
 
-// combine merges the current totals with a survey, which may be older. It omits groups without any work or dead letter.
+// combine merges the current totals with the counts from the last survey. It returns only the groups that have work or dead letters.
 func (c *Census) combine(p repository.PartitionID, totals []repository.GroupTotal, leased map[repository.GroupID]uint64, lanes surveyed) (out []*peerv1.CountedGroup) {
 	for _, t := range totals {
 		g := &peerv1.CountedGroup{Name: namespace.Plain(t.Name), Unsettled: t.Unsettled, InFlight: min(leased[t.ID], t.Unsettled), Dead: t.Dead, Counting: t.Counting}

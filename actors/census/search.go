@@ -20,7 +20,7 @@ import (
 const (
 	// reposPerSearchStep is about how many repositories one step examines in the whole cluster.
 	reposPerSearchStep = 100_000
-	// searchPageRepos limits the repositories that are read while Apply is blocked. The search uses no snapshot, because snapshots lack the id filters.
+	// searchPageRepos limits how many repositories are read while Apply is blocked. A search cannot use a snapshot, because snapshots lack the id filters.
 	searchPageRepos = 256
 )
 
@@ -68,7 +68,7 @@ type repoSearch struct {
 	nowMs   int64
 	after   string // the last name that was read
 	last    string // the name at which another partition ended the step, or empty
-	budget  int    // repositories that may still be examined
+	budget  int    // how many more repositories this step may examine
 	found   *peerv1.SearchReposResponse
 	done    bool
 }

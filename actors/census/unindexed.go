@@ -12,17 +12,17 @@ import (
 // requires a pass over the repositories' records. One pass is usually enough, because the oldest lanes do not change
 // without a worker.
 
-// restPerRecord is added to the pause after a pass, once for each non-empty repository and each lane that the pass has read.
+// After a pass, the Census pauses. The pause grows by restPerRecord for each non-empty repository and each lane that the pass has read.
 const restPerRecord = 100 * time.Microsecond
 
-// minUnindexedRest is the minimum pause before a pass that can only add younger lanes. It covers the cost of reading
-// empty repositories, which restPerRecord does not count.
+// minUnindexedRest is the minimum pause between two passes for the same group. This pause accounts for the cost of
+// reading empty repositories, which restPerRecord does not include.
 const minUnindexedRest = 30 * time.Second
 
-// unindexedLanes are the oldest lanes of a partition's groups without an index. The map is not changed later.
+// unindexedLanes holds, for one partition, the oldest lanes of each group that has no ready index. The map is never modified after it is built.
 type unindexedLanes struct {
 	byGroup map[repository.GroupID]oldestLanes
-	pending bool // a pass is needed, but must wait for restUntil
+	pending bool // true if a new pass is needed but may not start before restUntil
 }
 
 type oldestLanes struct {
@@ -32,7 +32,7 @@ type oldestLanes struct {
 	restUntil time.Time
 }
 
-// findUnindexed returns up to limit lanes for each of the groups that lacks an index.
+// findUnindexed returns the oldest lanes of each group that has no ready index. The limit applies to each group separately.
 func (c *Census) findUnindexed(p Partition, last unindexedLanes, totals []repository.GroupTotal, limit, led int) (unindexedLanes, error) {
 	out := unindexedLanes{byGroup: map[repository.GroupID]oldestLanes{}}
 	due := map[namespace.ID][]repository.GroupTotal{}
@@ -41,7 +41,7 @@ func (c *Census) findUnindexed(p Partition, last unindexedLanes, totals []reposi
 			continue
 		}
 		x, known := last.byGroup[t.ID]
-		hasRoom := len(x.repos) < limit || x.atMs[0] > c.nowMs() // a new packet may be due before the listed lanes if they are delayed
+		hasRoom := len(x.repos) < limit || x.atMs[0] > c.nowMs() // if the listed lanes are delayed, a new packet may be due before them
 		outdated := t.Unsettled < x.unsettled || t.Unsettled > x.unsettled && hasRoom
 		if !known || outdated && time.Now().After(x.restUntil) {
 			due[namespace.Of(t.Name)] = append(due[namespace.Of(t.Name)], t)
@@ -70,8 +70,7 @@ func (c *Census) findUnindexed(p Partition, last unindexedLanes, totals []reposi
 	})
 }
 
-// scanOldest returns the oldest lanes of each group, in one pass over the namespace. It skips lanes that cannot be
-// among the oldest.
+// scanOldest reads the namespace once, and returns the oldest lanes of each group. It skips lanes that cannot be among the oldest.
 func (c *Census) scanOldest(m *repository.View, ns namespace.ID, groups []repository.GroupTotal, limit int) (found []oldestLanes, records int, err error) {
 	found = make([]oldestLanes, len(groups))
 	err = c.eachRepo(c.ctx, m, &repository.RepoScan{Scope: repository.Scope{Namespace: ns}}, func(r *repository.RepoLoad) error {

@@ -16,7 +16,7 @@ import (
 // queue. A partition is read again only if it has changed, and only after a pause. The pause depends on the number of
 // reads and not on their duration, because reads take longer on a busy machine.
 const (
-	// watchedLanes is divided among a node's groups and partitions. Each share limits the lanes read from one index or list of suspects.
+	// watchedLanes is a budget that is divided among a node's groups and partitions. It limits how many lanes are read from an index or a list of suspects.
 	watchedLanes  = 4096
 	maxWatchLimit = 32
 
@@ -27,7 +27,7 @@ const (
 	keepWatch = 5 * time.Minute
 )
 
-// WatchedGroup describes a group with unsettled packets or dead letters, in one partition.
+// WatchedGroup describes one partition's part of a group that has unsettled packets or dead letters.
 type WatchedGroup struct {
 	repository.GroupTotal
 	Lanes []repository.WatchedLane
@@ -106,7 +106,7 @@ func (c *Census) watchPartition(p Partition, last *WatchedPartition, led int) *W
 	if last != nil && last.term == term {
 		w.repeated, w.unindexed = last.applied == w.applied, last.unindexed
 		recent := w.readAt.Before(last.restUntil) || w.repeated && last.repeated && !last.unindexed.pending && w.readAt.Sub(last.readAt) < keepWatch
-		if recent && repository.Read(p, (*repository.View).LastErase) <= last.applied { // cached failure texts must not outlive an erase
+		if recent && repository.Read(p, (*repository.View).LastErase) <= last.applied { // read again after an erase, so that cached error texts are dropped
 			return last
 		}
 	}
@@ -139,8 +139,8 @@ func (c *Census) readWatched(p Partition, w *WatchedPartition, led int) (reads i
 	return reads, nil
 }
 
-// watchGroup reads the lanes from the indexes and the additional lanes that the caller names. It then reads suspects until the number
-// of stuck suspects reaches the limit. It locks the state separately for each lane, so that Apply can run in between.
+// watchGroup reads the lanes that the indexes or the caller name. It then reads the lanes that are suspected of being stuck, until it has
+// found as many stuck lanes among them as the limit allows. It locks the state separately for each lane, so that Apply can run in between.
 func (c *Census) watchGroup(p Partition, t repository.GroupTotal, also []string, limit, front int) (g WatchedGroup, reads int, err error) {
 	var names, suspects []string
 	now := c.nowMs()

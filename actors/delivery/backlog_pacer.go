@@ -15,8 +15,8 @@ const (
 	// A backlog may always be delivered at arrivalFactor times the rate of new packets, so that it shrinks even while new
 	// packets keep the node busy.
 	arrivalFactor = 2
-	// A slow receipt multiplies the rate by backlogRateCut. Further slow receipts within backlogCutGap are ignored,
-	// because they have the same cause.
+	// After a slow receipt, the pacer multiplies the rate by backlogRateCut. Further slow receipts within backlogCutGap are
+	// ignored, because they have the same cause.
 	backlogRateCut = 0.7
 	backlogCutGap  = 50 * time.Millisecond
 	// backlogDoublingTime is how long the backlog's rate limit takes to double. The limit grows only while it delays packets.
@@ -24,7 +24,7 @@ const (
 )
 
 const (
-	// A receipt is slow if it takes slowReceiptFactor times the usual peak, plus slowReceiptMargin.
+	// A receipt counts as slow if its latency exceeds slowReceiptFactor * BacklogPacer.usualPeak + slowReceiptMargin.
 	slowReceiptFactor = 3
 	slowReceiptMargin = time.Millisecond
 	// A peak is the longest wait for a receipt within a period. A period ends after peakEntries entries or after peakPeriod.
@@ -48,9 +48,8 @@ func isProbing(now time.Duration) bool { return now%probeInterval < probeTime }
 // BacklogPacer slows the delivery of a backlog so that new packets are not delayed (ADR 0052). Without it, fast
 // workers would saturate the node's CPU and disk, and publishers would wait longer for receipts.
 //
-// It sets the rate at which each consumer group gets old packets from this node. A slow receipt cuts
-// the rate, which otherwise grows. Without new packets there is no limit. It is safe for concurrent
-// use.
+// The pacer sets the rate at which each consumer group gets old packets from this node. The rate drops after a slow receipt,
+// and grows at other times. While no new packets arrive, the rate is unlimited. A BacklogPacer is safe for concurrent use.
 type BacklogPacer struct {
 	now func() time.Duration
 
@@ -69,8 +68,8 @@ type receiptPeriod struct {
 	entries     int
 }
 
-// NewBacklogPacer returns a pacer that reads the given monotonic clock. Nodes whose clocks agree probe at the same
-// time, so that no node measures the delay from another node's backlog.
+// NewBacklogPacer returns a pacer that reads the given monotonic clock. If the nodes' clocks agree, all nodes run their
+// probes at the same time. A probe then does not measure a delay that another node's backlog causes.
 func NewBacklogPacer(now func() time.Duration) *BacklogPacer {
 	never := now() - 2*pacerIdleTime
 	return &BacklogPacer{now: now, rate: startBacklogRate, receiptAt: never, backlogAt: never}
@@ -113,8 +112,8 @@ func (p *BacklogPacer) learnUsual(now, took time.Duration) {
 
 func backlogCost(packets, bytes int) int { return bytes + packets*packetCostBytes }
 
-// A step is the part of a backlog that one Take delivers: the rate times backlogStepTime, and at least
-// minStepCost. Steps are small because a new packet may have to wait for a whole step.
+// A step is the part of a backlog that one Take delivers. Its size is the rate multiplied by backlogStepTime, but at
+// least minStepCost. Steps are small because a new packet may have to wait for a whole step.
 const (
 	backlogStepTime = 2 * time.Millisecond
 	minStepCost     = 64 << 10
@@ -141,8 +140,8 @@ func (p *BacklogPacer) allowedRate(now time.Duration) float64 {
 // maxBacklogWait limits how long one Take waits, because that wait also delays the replies to the worker.
 const maxBacklogWait = 100 * time.Millisecond
 
-// reserve records a step of a group, and returns the time until the step may start. The step's cost delays only later
-// steps. nextStep points to a field of the group, which p.mu guards.
+// reserve schedules a group's next step, and returns how long the caller must wait before that step. The step's cost
+// delays only later steps. nextStep points to consumerGroup.nextBacklogStep, which is guarded by p.mu.
 func (p *BacklogPacer) reserve(nextStep *time.Duration, cost int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

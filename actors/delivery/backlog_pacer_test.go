@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// withPacer runs f with a pacer that gets only the receipts that the test reports.
+// withPacer runs f with a BacklogPacer. The pacer sees no real receipts: the test must report them.
 func withPacer(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer)) {
 	t.Helper()
 	var pacer *BacklogPacer
@@ -31,7 +31,7 @@ func withBacklog(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *B
 
 const backlogTestPackets = 4000
 
-// workOff returns how long a worker waits for the backlog. It calls the given function before each Take.
+// workOff lets a worker receive the whole backlog, and returns how long the worker waited. It calls the given function before each Take.
 func (d *deliveryHarness) workOff(cfg SessionConfig, beside func()) time.Duration {
 	d.t.Helper()
 	cfg.Credit = backlogTestPackets

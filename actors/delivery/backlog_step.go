@@ -47,7 +47,7 @@ type backlogStep struct {
 	cost, maxCost       int // maxCost is 0 until the first old packet
 }
 
-// measure adds the session's queued packets until the step is full.
+// measure adds the session's queued packets to the step until the step is full.
 func (b *backlogStep) measure(s *session) {
 	now := s.g.service.mono()
 	s.mu.Lock()
@@ -62,8 +62,8 @@ func (b *backlogStep) measure(s *session) {
 	}
 }
 
-// add counts a lease's queued packets. Pacing stops after a quarter of the lease's length, even if the lease was
-// extended, because the worker cannot renew the leases that are queued behind this lease.
+// add adds a lease's queued packets to the step. They are paced only during the first quarter of the lease's length, even if the
+// lease was extended. The reason is that other leases may be queued behind this lease, and the worker cannot renew those leases yet.
 func (b *backlogStep) add(l *openLease, now time.Duration) {
 	paced := now-l.createdAt < l.length()/4
 	l.mu.Lock()

@@ -34,14 +34,14 @@ type borrower struct {
 	group   repository.GroupID
 	ctx     context.Context // cancelled when the term ends
 	wakeup  chan struct{}
-	inForce atomic.Bool // the group had a limit or a hold at the last check
+	inForce atomic.Bool // true if the group had a limit or a hold at the last check
 
 	mu        sync.Mutex // may be locked inside Partition.View, or while pl.mu is held
 	core      *lease.Borrower
-	waitSince time.Duration // when the waiting lane was refused
-	held      bool          // the group is held, so no share is requested and the home sends no verdict
+	waitSince time.Duration // the time at which the waiting lane began to wait for share
+	held      bool          // true during a group hold; the borrower then requests no share, and the home sends no verdict
 	running   bool
-	woken     bool            // wake was called since the current step began
+	woken     bool            // true if the wake method has been called since the current step began
 	mustCall  bool            // true if the home may not know the loan's current state
 	spread    repository.Hold // the newest group hold that any partition has begun to send to the others
 }
@@ -53,7 +53,7 @@ const (
 	recheckHead = time.Second
 )
 
-// borrowerFor returns the group's borrower, and creates it if necessary. It returns nil unless this node leads.
+// borrowerFor returns the group's borrower, and creates it if necessary. It returns nil if this node does not lead the partition.
 func (pl *partitionLeader) borrowerFor(id repository.GroupID) *borrower {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -75,7 +75,7 @@ func (pl *partitionLeader) reviewLimits(groups []repository.GroupConfig) {
 	now := pl.service.cfg.NowMs()
 	for i := range groups {
 		id, needed := groups[i].ID, false
-		_ = pl.partition.View(func(m *repository.View) error { // after an error, the first grant starts the borrower
+		_ = pl.partition.View(func(m *repository.View) error { // ignore the error, because the first grant also starts the borrower
 			a, inForce := m.Allowance(id, now)
 			pl.hasCharged.CompareAndSwap(false, inForce)
 			needed = inForce || a.Share != repository.Amount{}
@@ -117,10 +117,10 @@ type borrowStep struct {
 	request  lease.ShareRequest
 	wait     time.Duration
 	excess   bool // true if the share exceeds a limit in this partition's copy of the settings
-	idle     bool // there is no share, and no lane waits
+	idle     bool // true if the partition has no share and no lane waits for share
 }
 
-// run returns unused share and sends requests to the group's home, until the borrower is idle.
+// run gives unused share back to the group's home, and sends requests there. It ends when the borrower is idle.
 func (b *borrower) run() {
 	call := homeCall{b: b}
 	defer call.stop()
@@ -229,7 +229,7 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 	})
 }
 
-// recheckWaiting ends the waiting lane's wait if the lane no longer needs share. Otherwise it updates the lane's cost.
+// recheckWaiting checks the lane that waits for share. If the lane no longer needs share, the wait ends. Otherwise the lane's cost is updated.
 func (b *borrower) recheckWaiting(justChosen bool) {
 	b.mu.Lock()
 	repo, inTurn := b.core.Waiting().Repo, b.core.Waiting().InTurn
@@ -272,7 +272,7 @@ func (b *borrower) updateWindow() {
 		if w.blocked = blocked; reroute { // the variant's lanes are reloaded from the ready index
 			w.clearVariantLanes()
 			if served != "" {
-				w.routeToVariant(served, repository.PriorityHigh) // high priority, so that the served lane is picked first
+				w.routeToVariant(served, repository.PriorityHigh) // use high priority, so that the served lane is picked first
 			}
 			w.WakeAt(pl.service.cfg.NowMs())
 		}

@@ -18,8 +18,8 @@ const (
 	// pollWait is how long the home keeps a call open while its answer is unchanged. callTimeout is how long a caller waits.
 	pollWait    = 2 * time.Second
 	callTimeout = pollWait + time.Second
-	// repeatDelay is the minimum time between two equal requests. It paces retries, and also the requests that repeat
-	// because the home and the partition disagree while new settings spread.
+	// repeatDelay is the minimum time between two identical requests. A request is repeated after an error, and also while
+	// new settings have reached only one side, the home or the partition.
 	repeatDelay = 50 * time.Millisecond
 )
 
@@ -31,8 +31,8 @@ type homeCall struct {
 	results  chan homeResult // nil if no call is open
 	cancel   context.CancelFunc
 	calls    sync.WaitGroup
-	answered bool               // the last request has been answered
-	answer   *lease.ShareAnswer // the home's answer, kept from when its loan is applied until the core receives it
+	answered bool               // true once the last request has been answered
+	answer   *lease.ShareAnswer // an answer whose loan is already applied, but which the core has not received yet
 }
 
 type homeResult struct {
@@ -40,7 +40,7 @@ type homeResult struct {
 	err    error
 }
 
-// send sends q to the home, and cancels any open call with a different request. It returns the delay until send must be called again.
+// send sends q to the home. If a call for a different request is open, send cancels that call. The result is the delay until send must be called again.
 func (c *homeCall) send(q *lease.ShareRequest) time.Duration {
 	pl := c.b.pl
 	now := pl.service.mono()
@@ -75,7 +75,7 @@ func (pl *partitionLeader) nextRequest() (term, number uint64) {
 	return pl.term, pl.requests
 }
 
-// receive applies the loan in the home's answer. After an error, the request is sent again.
+// receive applies the loan that the home's answer contains. After an error, the request is sent again.
 func (c *homeCall) receive(x homeResult) {
 	c.results = nil
 	if x.err == nil && lease.HasNews(&x.answer.Loan, &c.sent.Loan) {
@@ -94,7 +94,7 @@ func (c *homeCall) takeAnswer() (x *lease.ShareAnswer) {
 	return x
 }
 
-// acknowledged reports whether the home has answered a final request with the same loan as q.
+// acknowledged reports whether the borrower has sent its final request and the home has answered. That request must have had the same loan as q.
 func (c *homeCall) acknowledged(q *lease.ShareRequest) bool {
 	return c.answered && c.sent.Last && c.sent.Loan == q.Loan
 }
@@ -159,7 +159,7 @@ func amountOf(list []uint64) (x repository.Amount) {
 	return x
 }
 
-// limitsChanged makes the group's sessions reserve share in this partition.
+// limitsChanged is called when a new limit or hold takes effect. The group's sessions must then reserve share for their grants in this partition.
 func (pl *partitionLeader) limitsChanged(id repository.GroupID) {
 	if b := pl.borrowerFor(id); b != nil {
 		b.inForce.Store(true)

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// A reported cost uses up the whole budget. Each handler may start one more packet before its report takes effect.
+// A handler reports a cost that uses up the whole budget. Each handler may start one more packet before its report takes effect.
 func TestReportedCostStopsAllPartitions(t *testing.T) {
 	const minutes = 3
 	for _, c := range []struct {

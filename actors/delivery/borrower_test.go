@@ -43,7 +43,7 @@ func perMinute(n uint64) func(*repository.GroupConfig) {
 	return func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = n, 60_000 }
 }
 
-// reposIn returns n repositories of one partition.
+// reposIn returns the names of n repositories that belong to partition p.
 func (d *deliveryHarness) reposIn(p repository.PartitionID, n int) (list []string) {
 	for i := 0; len(list) < n; i++ {
 		if repo := fmt.Sprint("p", i); d.partition(repo).ID() == p {
@@ -69,7 +69,7 @@ type timedDelivery struct {
 	at time.Time
 }
 
-// workFor settles every packet as it arrives, for the given time.
+// workFor runs the worker for the given time. The worker settles each packet as soon as the packet arrives.
 func (w *testWorker) workFor(d time.Duration) (log []timedDelivery) {
 	for end := time.After(d); ; {
 		select {

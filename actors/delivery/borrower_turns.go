@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// chooseWaiting lets the core choose the lane that waits for share, and ends the wait of a lane that no worker would
-// take. It reports whether the choice has changed, and whether workers could pick a lane if there were enough share.
+// chooseWaiting lets the core choose which lane waits for share. If no connected worker can take the waiting lane, that lane stops
+// waiting. The results say whether the choice has changed, and whether workers could pick a lane if there were enough share.
 func (b *borrower) chooseWaiting() (changed, ready bool) {
 	pl := b.pl
 	var fronts lease.Fronts

@@ -93,7 +93,7 @@ func underEachLimit(t *testing.T, lowIn string, f func(t *testing.T, d *delivery
 func TestUrgentPacketOvertakesUnderALimit(t *testing.T) {
 	underEachLimit(t, allPartitions, func(t *testing.T, d *deliveryHarness, w *slowWorker) {
 		d.sendPriority("h", 1, "3")
-		if got := w.priorities(t, 16); !strings.Contains(got, "h") { // low-priority packets that already have a grant or share may be first
+		if got := w.priorities(t, 16); !strings.Contains(got, "h") { // a few low-priority packets may start first, because they already have a grant or share
 			t.Fatalf("the next packets are %s", got)
 		}
 	})
@@ -106,7 +106,7 @@ func TestPrioritiesShareALimit(t *testing.T) {
 				d.sendPriority("h", 300, in[0])
 				d.sendPriority("n", 200, in[1])
 				w.priorities(t, 30)
-				got := w.priorities(t, 210) // ideally 160 high, 40 normal and 10 low; in the last layout, normal and low may get twice as many
+				got := w.priorities(t, 210) // the ideal is 160 high, 40 normal and 10 low; in the last layout, normal and low may get twice as many
 				if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 105 || n < 15 || l < 3 || l > 40 {
 					t.Fatalf("%d high, %d normal and %d low: %s", h, n, l, got)
 				}
@@ -143,7 +143,7 @@ func TestLaneThatNeedsNoShareLeavesWhenItHasTheTurn(t *testing.T) {
 	})
 }
 
-// Two partitions must not deadlock when one has the remaining rate and needs the in-flight slot, while the other has the slot and needs rate.
+// One partition holds the remaining rate and needs the in-flight slot. Another partition holds the slot and needs rate. They must not deadlock.
 func TestWaitingPartitionsDoNotKeepEachOthersShare(t *testing.T) {
 	for before := range 8 {
 		withLimits(t, time.Millisecond, func(c *repository.GroupConfig) {

@@ -128,10 +128,10 @@ func (h *Connection) Renew(list []LeaseRef, done func([]RenewReply)) {
 	h.s.g.renew(list, done)
 }
 
-// Return releases leases that the worker has not started on, without counting an attempt. It skips
-// leases that have ended. The packets go to any session with credit, including this one.
+// Return releases leases whose packets the worker has not started. No attempt is counted, and leases that have already
+// ended are ignored. The packets may then be delivered to any session that has credit, including this session.
 //
-// After the connection has ended, Return keeps the worker's leases, because the worker may have reconnected and started on them.
+// If the connection has already ended, Return releases nothing, because the worker may have reconnected and started the packets.
 func (h *Connection) Return(list []LeaseRef) {
 	h.s.recordMessageTime()
 	g := h.s.g

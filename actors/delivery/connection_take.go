@@ -33,9 +33,8 @@ func (x *handout) credit() int {
 	return 1
 }
 
-// Take appends up to limit deliveries to dst. It may read from the disk, and delay a backlog for up
-// to maxBacklogWait, but does not wait for packets to arrive. The caller owns
-// the packets' bytes, and may recycle them: see NewRecycler.
+// Take appends deliveries to dst, at most as many as the limit. It does not wait for new packets, but it may block to read from the
+// disk, or for up to maxBacklogWait to slow down a backlog. The caller owns the packets' bytes, and may recycle them: see NewRecycler.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
 	return h.takeUpTo(limit, h.s.g.service.cfg.TakeBytes, dst)
 }
@@ -151,9 +150,8 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 	return list
 }
 
-// settleUnreadable settles a packet whose payload cannot be read. A damaged or missing payload
-// becomes a dead letter, so that it is neither served nor dropped silently. After any other error
-// the packet is retried, and no attempt is charged: the node is at fault.
+// settleUnreadable settles a packet whose payload cannot be read. A damaged or missing payload becomes a dead letter, so that it is neither
+// served nor dropped silently. After any other error the packet is retried. No attempt is counted then, because the node is at fault.
 func (s *session) settleUnreadable(x *handout, err error) {
 	l, d := x.l, s.g.service
 	l.mu.Lock()

@@ -42,7 +42,7 @@ type consumerGroup struct {
 	slowest  timing.Slowest
 	variants *variantRouter
 	limiter  groupLimiter
-	everHeld atomic.Bool // true once this node has seen a group hold; enables the group's limit metrics
+	everHeld atomic.Bool // true once this node has seen a group hold; the group's limit metrics are then exported
 
 	mu        sync.Mutex
 	stickySet atomic.Pointer[stickyWorkers] // nil: must be rebuilt
@@ -120,7 +120,7 @@ func (g *consumerGroup) ensureWindows() {
 }
 
 // windowsLoaded reports whether the group's ready windows are loaded in all partitions that this node leads. Until then, an empty
-// window may still have ready lanes. A window that a limit blocks counts as loaded only after the group's home has answered.
+// window may still have ready lanes. If a limit blocks a window, the window counts as loaded only after the group's home has answered.
 func (g *consumerGroup) windowsLoaded() bool {
 	for i, pl := range g.service.leaders {
 		w := g.windows[i].Load()
@@ -143,7 +143,7 @@ func (g *consumerGroup) hasWorkers() bool {
 	return false
 }
 
-// endSessions ends all connections, and allows no new session.
+// endSessions ends the connections of all the group's sessions, and prevents new sessions.
 func (g *consumerGroup) endSessions(why *refuse.Refusal) {
 	g.mu.Lock()
 	g.stopped = true

@@ -11,8 +11,8 @@ func AddDemand(sum, other *peerv1.GroupDemand) {
 	sum.MaxInFlight = max(sum.MaxInFlight, other.GetMaxInFlight())
 }
 
-// CountDemands returns the answer to each query, summed over the partitions that this node
-// leads and could read. It reads the applied state, so it also covers groups without workers.
+// CountDemands answers each query. An answer is the sum over all readable partitions that this node leads. The counts
+// are taken from the applied state, so they also cover groups that have no workers.
 func (d *Service) CountDemands(queries []*peerv1.DemandQuery) *peerv1.CountDemandResponse {
 	out, inPartition := &peerv1.CountDemandResponse{}, make([]*peerv1.GroupDemand, len(queries))
 	for range queries {

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// describe returns the facts about the workers of a leased lane of the group "g".
+// describe returns the diagnosis facts about a repository's workers in the group "g". The repository must be leased.
 func (d *deliveryHarness) describe(repo string) diagnosis.Facts {
 	actorstest.Pass(0)
 	lanes := []diagnosis.Facts{{Repo: repo}}

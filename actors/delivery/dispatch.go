@@ -110,9 +110,8 @@ func (s *session) candidate() lease.Candidate {
 	return lease.Candidate{Held: s.credit.Held(), Weight: s.weight}
 }
 
-// pickLanes moves at most the requested number of lanes into cb.picked. It divides them among the priorities, and
-// then among the partitions. Each priority has its own counter that rotates the starting partition, because a
-// shared counter could skip the same partitions every time.
+// pickLanes moves at most the requested number of lanes into cb.picked. It divides them among the priorities, and then among the partitions.
+// The starting partition rotates separately for each priority, because a shared rotation could skip the same partitions every time.
 func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
 	cb.priorityShares = g.splitByPriority(want, cb.priorityShares[:0])
 	for _, x := range cb.priorityShares {

@@ -11,7 +11,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// workCounters count the work since the last sample, either of a group's stable workers or of its variant's workers.
+// workCounters counts the work that was done since the last sample. A group's stable workers and its variant's workers are counted separately.
 type workCounters struct {
 	done, failed atomic.Uint64
 	busy         atomic.Int64 // the processing time in nanoseconds
@@ -49,8 +49,8 @@ func (c *workCounters) take(seconds float32) *peerv1.SampledWork {
 	return &peerv1.SampledWork{Done: float32(done) / seconds, Failed: float32(failed) / seconds, Busy: float32(busy.Seconds()) / seconds}
 }
 
-// FlowSampler measures the rates of all groups in the partitions that this node leads. A Service may have only one.
-// It is not safe for concurrent use.
+// FlowSampler measures the rates of all groups in the partitions that this node leads. A Service may have only one
+// FlowSampler. A FlowSampler is not safe for concurrent use.
 type FlowSampler struct {
 	d          *Service
 	sampledAt  time.Time
@@ -86,7 +86,7 @@ func NewFlowSampler(d *Service) *FlowSampler {
 	return &FlowSampler{d: d, sampledAt: time.Now(), partitions: make([]sampledPartition, len(d.leaders))}
 }
 
-// Sample returns the rates since its last call. A partition is omitted from the first sample after this node becomes its leader.
+// Sample returns the rates since its last call. It covers only the partitions that this node already led at that call.
 func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 	now, out := time.Now(), &peerv1.SampleFlowsResponse{}
 	s := &flowSample{float32(max(now.Sub(f.sampledAt), time.Millisecond).Seconds()), map[repository.GroupID]*peerv1.SampledFlow{}}
@@ -118,7 +118,7 @@ func (f *FlowSampler) sampleLimits(id repository.GroupID, s *flowSample) {
 	}
 }
 
-// sample adds the partition to s, and reports whether this node has led it since the last sample.
+// sample adds the partition's rates to s. It reports whether this node has led the partition ever since the last sample.
 func (p *sampledPartition) sample(pl *partitionLeader, s *flowSample) (covered bool) {
 	pl.mu.Lock()
 	term := pl.term
@@ -174,8 +174,8 @@ func (p *sampledPartition) update(x repository.GroupFlow, leases uint64, s *flow
 	return g
 }
 
-// countRepositories counts the ready and leased repositories. It uses the number of packets as an upper bound
-// instead if counting would exceed the limit on reads, or if the group's lanes are not indexed.
+// countRepositories counts the group's ready and leased repositories. If that would exceed the limit on reads, or if
+// the group's lanes are not indexed, it uses the number of unsettled packets instead, which is an upper bound.
 func (g *sampledGroup) countRepositories(pl *partitionLeader, limit int) {
 	if g.repositories = g.Unsettled; limit == 0 || g.Unsettled <= g.leases {
 		return

@@ -10,11 +10,10 @@ import (
 	"github.com/waystation/waystation/internal/metric"
 )
 
-// groupLimiter paces a group's deliveries on this node to the group's limit of packets per second. A session takes
-// one token per packet before it picks lanes, and refunds unused tokens. A session that gets no token is throttled
-// until tokens are available. Each node may use the full rate, because the borrowers enforce the limit across the
-// cluster. Below feature level 11 there are no loans, so a node's rate is proportional to the number of partitions
-// that it leads.
+// groupLimiter slows a group's deliveries on this node so that they stay within the group's limit of packets per second. A
+// session takes one token per packet before it picks lanes, and refunds unused tokens. A session that gets no token is throttled
+// until tokens are available. Each node may use the full rate, because the borrowers enforce the limit across the cluster. Below
+// feature level 11 there are no loans, so a node's rate is proportional to the number of partitions that it leads.
 type groupLimiter struct {
 	g     *consumerGroup
 	limit atomic.Uint64 // packets per second in the whole cluster; 0: no limit
@@ -33,8 +32,8 @@ type throttledSession struct {
 	since time.Time // zero if no lane was ready, so that the wait is not measured
 }
 
-// pacedRate returns the group's rate limit if it is per second, and otherwise 0. A limit with a longer period is not
-// paced, because API providers allow such a limit to be used in one burst.
+// pacedRate returns the group's rate limit if the limit's period is at most one second. Otherwise it returns 0. A limit
+// that has a longer period is not paced, because API providers allow such a limit to be used in one burst.
 func pacedRate(c *repository.GroupConfig) uint64 {
 	if c.RatePeriodMs > 1000 {
 		return 0
@@ -65,8 +64,8 @@ func (p *groupLimiter) recheck() {
 	}
 }
 
-// take takes at most the requested number of tokens, which may be 0. If no token is available, ok is false, and
-// the session is throttled and will be woken later.
+// take takes at most the requested number of tokens. The caller may request 0 tokens. If no token is available, ok is
+// false, and the session is throttled and will be woken later.
 func (p *groupLimiter) take(s *session, want int) (n int, ok bool) {
 	if p.limit.Load() == 0 {
 		return want, true

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// openLease is the leader's record of a lease. mu guards the fields below it. Only the locks of
-// workerSpeed, workerLimiter and package timing are taken under mu.
+// openLease is the leader's record of a lease. mu guards the fields below it. While mu is held, the only locks that may
+// be taken are those of workerSpeed, workerLimiter and package timing.
 type openLease struct {
 	s                  *session
 	leader             *partitionLeader
@@ -38,7 +38,7 @@ type openLease struct {
 	batch       lease.Batch[settleTicket]
 	laneHasMore bool // the lane had more packets than were granted
 	growth      growthState
-	growsFrom   time.Duration // the earliest time to grow the lease: the end of its grant plus the grant's duration
+	growsFrom   time.Duration // the earliest time to grow the lease; by then the lease has existed for as long as its grant took
 	redelivered bool
 	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
 	settledAt   time.Duration // when packets were last settled
@@ -161,7 +161,7 @@ func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 	s.mu.Unlock()
 }
 
-// refundable returns the value for Settle.Unstarted. It returns 0 unless the partition's feature level is known to allow that field.
+// refundable returns the value for Settle.Unstarted. That is the argument if the feature level is known to allow this field, and 0 otherwise.
 func (l *openLease) refundable(unstarted uint32) uint32 {
 	if unstarted > 0 && l.leader.hasCharged.Load() {
 		return unstarted

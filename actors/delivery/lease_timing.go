@@ -26,11 +26,11 @@ func (a *arrivals) take() arrivals {
 // leaseTiming holds the data for measuring the stages of a lease's packets. openLease.mu guards it.
 type leaseTiming struct {
 	arrivals  arrivals      // the arrival times of the settlements that are not proposed yet
-	busyUntil time.Duration // the arrival of the previous step's last settlement, used as the start of work on the next packet
+	busyUntil time.Duration // when the previous step's last settlement arrived; work on the next packet is assumed to start then
 	traced    map[repository.Seq]*timing.Packet
 }
 
-// inheritedTraceparent returns the traceparent that a settled packet passes to its next packets, if the node traces.
+// inheritedTraceparent returns the settled packet's traceparent, which its next packets inherit. It returns "" if tracing is off.
 func (d *Service) inheritedTraceparent(settled []byte) string {
 	if d.cfg.Tracer == nil {
 		return ""
@@ -48,7 +48,7 @@ func (cb *commandBatch) wallTime() time.Time {
 	return cb.wall
 }
 
-// SlowAttempts returns the slowest recent attempts of the selected groups, by the groups' stored names.
+// SlowAttempts returns the slowest recent attempts of each selected group. The map's keys are the groups' stored names.
 func (d *Service) SlowAttempts(selected func(id repository.GroupID, name string) bool) map[string][]timing.Attempt {
 	byGroup, now := map[string][]timing.Attempt{}, time.Now()
 	for _, g := range d.allGroups() {
@@ -90,7 +90,7 @@ func traceHandouts(tracer timing.Tracer, list []handout) {
 	}
 }
 
-// waitingSince returns when a leased packet was stored, or last failed.
+// waitingSince returns the time of a leased packet's last failure. If the packet has not failed, it returns the time at which the packet was stored.
 func (l *openLease) waitingSince(it *lease.LeasedPacket) time.Time {
 	since, _, _ := l.storedAt(it)
 	if it.Seq != l.firstSeq { // only a lease's first packet can have failed
@@ -107,7 +107,7 @@ func (l *openLease) waitingSince(it *lease.LeasedPacket) time.Time {
 	return since
 }
 
-// storedAt returns when a packet was stored under its sequence and, if known, how long the commit took.
+// storedAt returns the time at which a packet was stored under its current sequence. It also returns the commit's duration, if this node knows it.
 func (l *openLease) storedAt(it *lease.LeasedPacket) (at time.Time, took time.Duration, known bool) {
 	if c, ok := l.leader.partition.Committed(it.Ref); ok && it.RedriveOf == 0 {
 		return time.Unix(0, c.AtNs), c.Took, true

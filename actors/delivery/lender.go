@@ -42,7 +42,7 @@ type caller struct {
 const (
 	// auditEvery is how often a lender checks the loans of all partitions.
 	auditEvery = time.Second
-	// callerExpiry is how long a partition keeps its place in the queue without a new call.
+	// If a partition makes no new call within callerExpiry, it loses its place in the queue.
 	callerExpiry = callTimeout + time.Second
 )
 
@@ -70,7 +70,7 @@ func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.
 	}
 }
 
-// lenderFor returns the group's lender, and creates it if necessary. It returns nil unless this node leads.
+// lenderFor returns the group's lender, and creates it if necessary. It returns nil if this node does not lead the partition.
 func (pl *partitionLeader) lenderFor(id repository.GroupID) *lender {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -140,8 +140,8 @@ func (l *lender) run() {
 	}
 }
 
-// plan answers the calls whose answer has changed or that have waited long enough. It returns the commands to propose,
-// and the delay until plan must be called again.
+// plan answers an open call if the answer has changed or the call has waited long enough. It returns the commands to
+// propose, and the delay until plan must be called again.
 func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error) {
 	now, nowMs := l.pl.service.mono(), l.pl.service.cfg.NowMs()
 	wait = auditEvery
@@ -195,8 +195,8 @@ func configuredLimits(c *repository.GroupConfig) repository.Amount {
 	return repository.Amount{repository.ResourcePackets: c.RateLimit, repository.ResourceCost: c.Budget, repository.ResourceSlots: c.MaxInFlight}
 }
 
-// account returns a partition's loan. The loan can be cached, because it changes only when a command of the lender is
-// applied, the home's hold changes, or a reported debt expires.
+// account returns a partition's loan. The loan can be cached, because only three events change it: a command of the
+// lender is applied, the home's hold changes, or a reported debt expires.
 func (l *lender) account(m *repository.View, p repository.PartitionID, hold repository.Hold) (x repository.Lender, err error) {
 	x, ok := l.accounts[p]
 	if ok && x.Loan.Hold == hold && x.Used == (repository.Amount{}) {
@@ -209,7 +209,7 @@ func (l *lender) account(m *repository.View, p repository.PartitionID, hold repo
 }
 
 // audit notifies the partitions that have share but do not call the home. This can happen if a partition's leader was
-// replaced before it received a loan, or before it reported returned share.
+// replaced before it received a loan, or before it could report that it had returned share.
 func (l *lender) audit() {
 	d := l.pl.service
 	var silent []*partitionLeader

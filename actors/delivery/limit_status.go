@@ -59,7 +59,7 @@ func (b *borrower) status(a *repository.Allowance) (x diagnosis.Limit) {
 	return x
 }
 
-// groupsWithoutSlots returns the groups whose ready lanes wait for the limit on packets in flight.
+// groupsWithoutSlots returns the groups that have ready lanes but have reached their limit on packets in flight.
 func (pl *partitionLeader) groupsWithoutSlots() map[repository.GroupID]bool {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -96,7 +96,7 @@ func (c *limitCollector) Describe(ch chan<- *prometheus.Desc) {
 	c.used.Describe(ch)
 }
 
-// Collect implements prometheus.Collector. A group has series only for the limits that it has.
+// Collect implements prometheus.Collector. For each group, it exports only the limits that are set.
 func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, g := range c.d.allGroups() {
 		cfg := g.cfg.Load()

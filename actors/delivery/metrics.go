@@ -24,7 +24,7 @@ type deliveryMetrics struct {
 	holds              *metric.CounterVec
 }
 
-// registerMetrics creates the metrics, and registers all of them or none.
+// registerMetrics creates and registers the metrics. If one registration fails, no metric stays registered.
 func (d *Service) registerMetrics(reg prometheus.Registerer) error {
 	m, names, s := &d.metrics, d.cfg.Namespaces, new(metric.Set)
 	*m = deliveryMetrics{
@@ -195,7 +195,7 @@ func (pl *partitionLeader) countLeases() (n map[repository.GroupID]int, serving 
 	return n, true
 }
 
-// sendWorkers exports the number of workers that are connected to this node, by group.
+// sendWorkers exports, for each group, the number of workers that are connected to this node.
 func (d *Service) sendWorkers(send metric.SendFunc) {
 	connected := d.workers.countConnected()
 	metric.AddZeros(connected, d.cfg.Groups)
@@ -204,7 +204,7 @@ func (d *Service) sendWorkers(send metric.SendFunc) {
 	}
 }
 
-// sendWorkerRates exports the sum of the workers' rate limits on this node, by group.
+// sendWorkerRates exports, for each group, the sum of its workers' rate limits on this node.
 func (d *Service) sendWorkerRates(send metric.SendFunc) {
 	for _, g := range d.allGroups() {
 		if g.cfg.Load().WorkerRate == 0 {

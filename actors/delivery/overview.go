@@ -9,8 +9,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// OldestLeases returns, for each group, the repositories whose leases are oldest. The limit applies per group.
-// This node must lead the partition.
+// OldestLeases returns, for each group, the repositories that have the oldest leases. The limit applies per group. This node must lead the partition.
 func (d *Service) OldestLeases(p repository.PartitionID, limit int) map[repository.GroupID][]string {
 	pl, oldest := d.leaders[p], map[repository.GroupID][]*openLease{}
 	pl.mu.Lock()
@@ -31,8 +30,8 @@ func (d *Service) OldestLeases(p repository.PartitionID, limit int) map[reposito
 	return repos
 }
 
-// InspectWorkers adds each worker that is silent or has an open circuit breaker to its group's report. It covers the
-// workers that are or were connected to this node. groupOf must not block.
+// InspectWorkers adds a worker to its group's report if the worker is silent or its circuit breaker is open. It covers
+// the workers that are or were connected to this node. groupOf must not block.
 func (d *Service) InspectWorkers(groupOf func(repository.GroupID) *peerv1.InspectedGroup) {
 	d.workers.mu.Lock()
 	defer d.workers.mu.Unlock()

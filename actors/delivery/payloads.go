@@ -148,7 +148,7 @@ func (r *payloadReader) readNext() bool {
 	return true
 }
 
-// unpack decompresses each packed payload, for a receiver that does not accept packed packets. pool may be nil.
+// unpack decompresses each packed payload. It is called if the receiver does not accept packed packets. pool may be nil.
 func (r *payloadReader) unpack(pool BufferPool) {
 	for i := range r.list {
 		x := &r.list[i]

@@ -21,7 +21,7 @@ type PullConfig struct {
 	Group string
 	// Max is the largest number of packets, up to 1,024. 0 means 32.
 	Max uint32
-	// WaitMs is how long to wait for the first packet, at most a minute.
+	// WaitMs is how long the pull waits for the first packet. The maximum is one minute.
 	WaitMs uint32
 	// LeaseMs is 1,000 to 43,200,000. 0 means the group's setting.
 	LeaseMs uint32

@@ -22,7 +22,7 @@ type readyWindow struct {
 
 	borrower  atomic.Pointer[borrower] // nil if the group has never had a limit or a hold
 	blocked   bool                     // true while a lane waits for share; the window then reports no ready lanes
-	undecided atomic.Bool              // true while the window is blocked but the home may still lend share at once
+	undecided atomic.Bool              // true while the window is blocked and it is not yet known whether the home can lend share at once
 
 	walkWaitEndMs int64        // see waitsForWalk
 	busy          *busyWindows // the leader's list

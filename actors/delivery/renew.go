@@ -82,9 +82,9 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 // renewEvery is the minimum time between two renewal rounds of a partition.
 const renewEvery = 50 * time.Millisecond
 
-// runRenewals answers finished renewals, and starts a new round at most once per renewEvery. Renewals are not
-// written to the log: one read barrier confirms all renewals that arrived before the barrier started. The result
-// is the time of the next call, which is never later than the argument.
+// runRenewals answers finished renewals, and starts a new round at most once per renewEvery. Renewals are not written to
+// the log: one read barrier confirms all renewals that arrived before the barrier started. The argument is the time at
+// which the caller plans to call runRenewals again. The result is that time, or an earlier time if a round is due sooner.
 func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {
 	now := pl.service.mono()
 	pl.mu.Lock()

@@ -78,8 +78,7 @@ func (d *Service) GroupID(name string) (repository.GroupID, error) {
 	return g.id, nil
 }
 
-// groupFor returns this node's state for the group, and updates its settings if cfg is newer. It
-// fails after Stop.
+// groupFor returns this node's state for the group, and updates the group's settings if cfg is newer. It fails once Stop has been called.
 func (d *Service) groupFor(cfg repository.GroupConfig) (*consumerGroup, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +96,7 @@ func (d *Service) groupFor(cfg repository.GroupConfig) (*consumerGroup, error) {
 	return g, nil
 }
 
-// knownGroup returns a group that has been used on this node, or nil.
+// knownGroup returns the group with the given id, or nil if the group has not been used on this node.
 func (d *Service) knownGroup(id repository.GroupID) *consumerGroup {
 	d.mu.Lock()
 	defer d.mu.Unlock()

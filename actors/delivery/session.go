@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/internal/fifo"
 )
 
-// session is a leader node's state for one worker of a group. It lives as long as the worker is
-// connected, a command of it is in flight, or it holds a lease. refs counts these.
+// session is a leader node's state for one worker of a group. The session exists while the worker is connected, while
+// one of its commands is in flight, or while it holds a lease. The field refs counts these uses.
 //
 // The life of a session:
 //

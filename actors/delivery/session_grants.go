@@ -68,7 +68,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 	}
 }
 
-// passOnWakeup handles a wake-up of a session that has no credit. An on-demand session signals its connection that
+// passOnWakeup handles a wake-up of a session that has no credit. An on-demand session notifies its connection that
 // lanes are ready or that leases can grow. Any other session wakes another session to take the ready lanes.
 func (s *session) passOnWakeup() {
 	if s.wantsReadySignal() {
@@ -246,7 +246,7 @@ type grantOp struct {
 	leader    *partitionLeader
 	w         *readyWindow
 	lane      *lease.ReadyLane
-	grows     *openLease // the lease to extend, if this is a grant ahead; the lane is then not in the window
+	grows     *openLease // set only for a grant ahead: the lease to which the packets are added; its lane is not in the window
 	term      uint64
 	reserved  int
 	admission admission

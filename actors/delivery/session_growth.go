@@ -40,8 +40,8 @@ func (s *session) offerGrowth(l *openLease) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// If a worker settles a lease faster than a grant commits, one large grant together with the last settlement is best.
-	// On-demand sessions do not wait for that settlement, because they have no credit at that moment.
+	// If a worker settles a lease faster than a grant commits, it is best to wait for the last settlement and then propose
+	// one large grant. On-demand sessions do not wait for that settlement, because they have no credit at that moment.
 	due := s.onDemand.enabled || l.batch.StepCompletesLease() || s.g.service.mono() >= l.growsFrom
 	if due && l.growth == growthIdle && l.canGrow() {
 		l.growth = growthOffered
@@ -56,7 +56,7 @@ func (s *session) withdrawGrowth(l *openLease) {
 	}
 }
 
-// canGrow reports whether l may grow. A redelivered lease may not, because its packets use no credit from Connection.Ask. The caller holds l.mu.
+// canGrow reports whether l may grow. A redelivered lease never grows, because its packets use no credit from Connection.Ask. The caller holds l.mu.
 func (l *openLease) canGrow() bool {
 	return l.laneHasMore && !l.hasOtherPriorities && !l.redelivered && l.batch.CanGrow()
 }
@@ -73,7 +73,7 @@ func (s *session) hasGrowthOffers() bool {
 	return len(s.growable) > 0
 }
 
-// growLeases adds a grant ahead to cb for each offered lease for which there is spare credit.
+// growLeases adds one grant ahead to cb for each lease in s.growable, provided that the session has enough spare credit.
 func (s *session) growLeases(cb *commandBatch) {
 	for {
 		s.mu.Lock()
@@ -99,8 +99,8 @@ func (s *session) growLeases(cb *commandBatch) {
 	}
 }
 
-// reserveGrowth withdraws l's offer, and reserves credit for more packets if enough is free. It returns the grant's
-// size and the sequence of the lease's current last packet. The caller holds s.mu.
+// reserveGrowth removes l from the offered leases. If enough credit is free, it reserves credit for more packets. It
+// returns the grant's size and the sequence of the lease's current last packet. The caller holds s.mu.
 func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq) {
 	s.withdrawGrowth(l)
 	sizes := s.grantSizes()
@@ -121,8 +121,8 @@ func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq
 	return n, l.batch.Last()
 }
 
-// pickAhead returns l's lane for a grant ahead, or nil if the partition or the group does not allow such a grant
-// now. The lane is leased, so it is not in the ready window.
+// pickAhead returns l's lane, so that a grant ahead can be proposed for it. It returns nil if the partition or the
+// group does not allow such a grant now. The lane is leased, so it is not in the ready window.
 func (s *session) pickAhead(l *openLease) *pickedLane {
 	pl, allowed := l.leader, false
 	err := pl.partition.View(func(m *repository.View) error {

@@ -52,9 +52,8 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 	return head, nil
 }
 
-// admit reserves share for a grant, and returns how many of the wanted packets may be granted. The parameter later is
-// the number of lanes that were picked after l. If admit returns 0, the window is blocked, and the caller must put l
-// and those lanes back.
+// admit reserves share for a grant, and returns how many of the wanted packets may be granted. The parameter `later` counts the
+// lanes that were picked after l. If admit returns 0, the window is blocked, and the caller must put l and those lanes back.
 func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later int, inTurn bool) (n int, x admission, err error) {
 	if w.g.cfg.Load().Budget > 0 {
 		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget {
@@ -70,8 +69,8 @@ func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later
 	return n, x, err
 }
 
-// reserve returns how many of the claim's packets may be granted. mayWait is false when a session continues a lane.
-// Such a lane gets no packets if the group allows only one packet per lease, because the lane's turn is over.
+// reserve returns how many of the claim's packets may be granted. mayWait is false if a session asks for more packets of a lane
+// that it is finishing. If the group allows only one packet per lease, such a lane gets no packets, because its turn is over.
 func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, mayWait bool) (n int, err error) {
 	b, d := w.borrower.Load(), pl.service
 	if b == nil {
@@ -99,7 +98,7 @@ func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, 
 	return n, err
 }
 
-// continueLimited completes continueLane for a group with limits. The caller has reserved credit for n packets.
+// continueLimited does the last part of continueLane if the group has limits. The caller must have reserved credit for n packets.
 func (s *session) continueLimited(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool) {
 	var x admission
 	admitted, _ := x.reserve(p.leader, p.w, lease.Claim{Repo: p.lane.Repo, Cost: 1, Packets: n}, false) // the lane's next grant handles any error
@@ -151,7 +150,7 @@ func (w *readyWindow) takeServedLane(r repository.Priority) (l *lease.ReadyLane,
 	return l, ok
 }
 
-// servedAmong returns the picked lane for which share is set aside, or "".
+// servedAmong returns the repository of the picked lane for which share is set aside. It returns "" if there is no such lane.
 func (b *borrower) servedAmong(picks []pickedLane) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,7 +161,7 @@ func (b *borrower) servedAmong(picks []pickedLane) string {
 	return ""
 }
 
-// endTurn frees the share that is still set aside for a lane that was picked but not granted.
+// endTurn frees any share that is still set aside for a picked lane. Such share remains if the lane got no grant.
 func (b *borrower) endTurn(repo string) {
 	if repo == "" {
 		return
@@ -203,11 +202,11 @@ func (r *leaseHold) recharge(now time.Duration) bool {
 	return true
 }
 
-// slotTransit is the time allowed for a freed slot to move to another partition, which takes a few raft entries.
+// slotTransit is the time that a freed in-flight slot may need to move to another partition. The move takes a few raft entries.
 const slotTransit = 250 * time.Millisecond
 
 // PullWait adjusts the waiting time that a pull has requested. If the group limits its packets in flight, the result is
-// at least slotTransit, so that a worker that settles and then pulls can use the slot that it has freed.
+// at least slotTransit, so that a worker can settle a packet and then use the freed slot in its next pull.
 func (h *Connection) PullWait(wait time.Duration) time.Duration {
 	if h.s.g.cfg.Load().MaxInFlight > 0 {
 		return max(wait, slotTransit)

@@ -27,18 +27,17 @@ type SessionConfig struct {
 	LargeLeases bool
 	// ExtraPackets, with LargeLeases, lets them do so without credit too.
 	ExtraPackets bool
-	// GrowingLeases allows adding a busy lane's next packets to its open lease, beyond the group's MaxBatch. It requires
-	// LargeLeases.
+	// If GrowingLeases is true, a busy lane's next packets may be added to its open lease, even beyond the group's MaxBatch. LargeLeases must be true too.
 	GrowingLeases bool
-	// HidesStarts means that Return and Release may include packets that the worker has started. Their charges are
-	// therefore not refunded.
+	// If HidesStarts is true, the worker may return or release packets that it has already started. The charges of returned
+	// and released packets are then not refunded.
 	HidesStarts bool
 	// Credit is how many packets the worker holds at once. 0 means one batch.
 	Credit uint32
-	// Concurrency, unless 0, caps Credit while the group has limits. Without the cap, packets would count against the
-	// limits while they only wait in the worker's queue.
+	// If Concurrency is not 0 and the group has limits, Credit is capped at Concurrency. Without the cap, packets would
+	// count against the limits while they only wait in the worker's queue.
 	Concurrency uint32
-	// Packed means that the receiver accepts packed packets (see wire.Pack), so the leader does not unpack them.
+	// If Packed is true, the receiver accepts packed packets (see wire.Pack), so the leader does not unpack them.
 	Packed bool
 	// Weight is the worker's share under the weighted strategy. 0 means 1.
 	Weight uint32

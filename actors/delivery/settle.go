@@ -184,7 +184,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 	why := lease.FailureDetail{Text: []byte(excerpt.Of(x.Error, maxStoredError)), AfterMs: uint64(x.RetryAfterMs), Uncharged: (x.Uncharged || x.HoldGroup) && pl.supportsUncharged(), Unstarted: x.Unstarted}
 	l.mu.Lock()
-	unseen := 0 // the credit of the queued packets, which are not handed out after a failure
+	unseen := 0 // the credit that the queued packets use; after a failure, these packets are never delivered
 	if x.Outcome != OutcomeDone {
 		unseen = l.batch.QueuedCredit()
 	}

@@ -29,8 +29,8 @@ var (
 	}
 )
 
-// resolveExtras handles a settlement with a cost, a hold or next packets. It returns the settlement that takes effect,
-// and the extra fields for the settle command. It may read the settled packet from the disk.
+// resolveExtras handles a settlement that carries a cost, a hold or next packets. It returns the settlement that takes
+// effect, and the extra fields for the settle command. It may read the settled packet from the disk.
 func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *refuse.Refusal) {
 	pl, extras := l.leader, &lease.Extras{}
 	var supported bool
@@ -75,8 +75,8 @@ func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *r
 	return x, extras, refusal
 }
 
-// noRoomForNext refuses next packets only at twice the limits for published packets. With the normal limits, workers
-// could never empty a full backlog in which every settlement publishes a next packet.
+// noRoomForNext refuses next packets if the backlog or the namespace has reached twice its normal limit. With the
+// normal limit, workers could never empty a full backlog if every settlement publishes a next packet.
 func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
 	ns := namespace.Of(repo)
 	if u := m.NamespaceUsage(ns); u.Limit > 0 && (u.Stored-min(u.Spare, u.Stored)+u.Elsewhere)/2 >= u.Limit {

@@ -39,7 +39,7 @@ type Delivery struct {
 	// replaced packet, encoded as in wire.DeliveryView.
 	Superseded         uint64
 	SupersededMetadata []byte
-	// Packet is the packet's protobuf encoding as sent. With SessionConfig.Packed it is the stored form. The receiver owns the bytes.
+	// Packet is the packet's protobuf encoding as it was sent. If SessionConfig.Packed is true, it is the stored form instead. The receiver owns the bytes.
 	Packet []byte
 
 	buffer *packetBuffer // holds Packet; nil if that is not pooled
@@ -72,17 +72,16 @@ type Settlement struct {
 	// RetryAfterMs is the minimum delay of a retry, at most a day. The group's back-off applies if
 	// it is longer.
 	RetryAfterMs uint32
-	// Uncharged means that a retry does not count as an attempt, because the packet was not at
-	// fault. It is ignored below the feature level repository.LevelUncharged.
+	// If Uncharged is true, a retry does not count as an attempt, because the packet was not at fault. The field is ignored
+	// below the feature level repository.LevelUncharged.
 	Uncharged bool
-	// Unstarted applies to a release or a retry. It refunds this packet and the lease's later packets to the group's limits.
+	// If Unstarted is true in a release or a retry, this packet and the lease's later packets no longer count against the group's limits.
 	Unstarted bool
-	// HoldGroup makes an uncharged retry stop deliveries to the whole group. Cost, unless nil, is the attempt's actual
-	// cost for the group's budget. Both are ignored below repository.LevelCostly.
+	// If HoldGroup is true in an uncharged retry, deliveries to the whole group stop. If Cost is not nil, it is the
+	// attempt's actual cost, which counts against the group's budget. Both fields are ignored below repository.LevelCostly.
 	HoldGroup bool
 	Cost      *uint32
-	// Next are the packets that OutcomeDone publishes. They must not be modified until the settlement is
-	// answered.
+	// Next holds the packets that are published if the outcome is OutcomeDone. The caller must not modify them until the settlement is answered.
 	Next []*waystationv1.CodePacket
 }
 
@@ -160,13 +159,13 @@ type RenewReply struct {
 // DefaultCredit is the credit of a worker that names neither a credit nor a batch size.
 const DefaultCredit = 32
 
-// OverheadBytes bounds the size of an encoded delivery, excluding the packet and the fields about superseded packets.
+// OverheadBytes is the maximum size of an encoded delivery, not counting the packet and the fields that describe superseded packets.
 const OverheadBytes = 96
 
-// Size bounds the size of the encoded delivery, with its packet unpacked.
+// Size returns an upper bound on the size of the encoded delivery. It counts the packet at its unpacked size.
 func (d *Delivery) Size() int { return d.HeadSize() + wire.UnpackedSize(d.Packet) }
 
-// HeadSize is Size without the packet.
+// HeadSize is like Size, but does not count the packet.
 func (d *Delivery) HeadSize() int {
 	n := OverheadBytes
 	if d.Superseded > 0 {
@@ -175,7 +174,7 @@ func (d *Delivery) HeadSize() int {
 	return n
 }
 
-// setReplaced sets the fields that describe the packets that this delivery supersedes.
+// setReplaced fills in the delivery's information about the superseded packets.
 func (d *Delivery) setReplaced(r *repository.Replaced) {
 	d.Superseded = r.Count
 	r.EachMetadata(func(k, v []byte) { d.SupersededMetadata = wire.AppendSupersededPair(d.SupersededMetadata, k, v) })

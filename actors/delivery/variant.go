@@ -190,8 +190,7 @@ func (v *variantRouter) disconnect(name string, away time.Duration) {
 	}
 }
 
-// pickLanes moves at most the requested number of the variant's lanes into cb.picked. The starting partition
-// rotates between calls.
+// pickLanes moves at most the requested number of the variant's lanes into cb.picked. Successive calls start at different partitions.
 func (v *variantRouter) pickLanes(cb *commandBatch, want int) {
 	first := int(v.nextPartition.Add(1))
 	for i := range v.g.service.leaders {

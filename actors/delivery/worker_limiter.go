@@ -20,8 +20,8 @@ type workerLimiter struct {
 	timer     *time.Timer
 }
 
-// takeTokens takes tokens from both the worker's limiter and the group's limiter. If want is 0, it only checks that
-// both have a token. If ok is false, the session is throttled and will be woken.
+// takeTokens takes tokens from both the worker's limiter and the group's limiter. If 0 tokens are requested, it only
+// checks that both limiters have a token. If ok is false, the session is throttled and will be woken.
 func (s *session) takeTokens(want int) (allowed int, ok bool) {
 	n, ok := s.worker.limiter.take(s, want)
 	if !ok {

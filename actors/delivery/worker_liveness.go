@@ -7,8 +7,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// WorkerLiveness records, for listings, whether a worker's requests are overdue. The worker's stream updates it. The
-// zero value and nil mean that no request is overdue. It is safe for concurrent use.
+// WorkerLiveness records whether a worker's requests are overdue, so that listings can show this. The worker's stream
+// updates the record. A zero or nil WorkerLiveness means that no request is overdue. It is safe for concurrent use.
 type WorkerLiveness struct{ silence atomic.Pointer[workerSilence] }
 
 type workerSilence struct {
@@ -16,7 +16,7 @@ type workerSilence struct {
 	since time.Time
 }
 
-// Record notes the worker's state, and the time of its last request.
+// Record stores the worker's state and the time of the worker's last request.
 func (l *WorkerLiveness) Record(state peerv1.Liveness, lastRequest time.Time) {
 	l.silence.Store(&workerSilence{state, lastRequest})
 }

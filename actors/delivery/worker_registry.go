@@ -173,7 +173,7 @@ func (r *workerRegistry) listAfter(q *WorkerQuery) (found []*workerRecord) {
 	return found
 }
 
-// countConnected counts the workers that are connected to this node, by group.
+// countConnected returns, for each group, the number of workers that are connected to this node.
 func (r *workerRegistry) countConnected() map[string]int {
 	groups := map[string]int{}
 	r.mu.Lock()

@@ -24,14 +24,14 @@ type WorkerDescription struct {
 	HeartbeatMs uint32
 	// Pulls is set for a worker that connects once for each pull.
 	Pulls bool
-	// Drain, if not nil, is where the worker's stream records a later request to drain.
+	// If the worker later asks to drain, its stream records that request in Drain. Drain may be nil.
 	Drain *WorkerDrain
-	// Liveness, if not nil, is where the worker's stream records that the worker has stopped sending requests.
+	// If the worker stops sending requests, its stream records that in Liveness. Liveness may be nil.
 	Liveness *WorkerLiveness
 }
 
-// WorkerDrain records, for the list of workers, that a worker has asked to receive no more packets. The zero value
-// and nil mean that it has not asked. It is safe for concurrent use.
+// WorkerDrain records that a worker has asked to receive no more packets, so that the list of workers can show this. A
+// zero or nil WorkerDrain means that the worker has not asked. It is safe for concurrent use.
 type WorkerDrain struct{ returnsAt atomic.Pointer[time.Time] }
 
 // reconnectGrace is how long a worker may take to reconnect after its circuit breaker's open period ends.
@@ -95,8 +95,8 @@ type WorkerQuery struct {
 	Limit int
 }
 
-// Workers returns a page of the workers that this node knows, with their groups' stored names. The second result is
-// true if another page follows. The counts Held, Done and Failed cover only the partitions that this node leads.
+// Workers returns a page of the workers that this node knows. Groups are identified by their stored names. The second
+// result is true if another page follows. The counts Held, Done and Failed cover only the partitions that this node leads.
 func (d *Service) Workers(q WorkerQuery) (out []*peerv1.KnownWorker, more bool) {
 	found := d.workers.listAfter(&q)
 	if more = len(found) > q.Limit; more {

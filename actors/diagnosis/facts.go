@@ -56,7 +56,7 @@ type Facts struct {
 	RepoParked, BacklogAtLimit bool
 	// Slowest is the group with the most waiting packets of the repository.
 	Slowest string
-	// Untaken is the sequence of a stored packet whose kind no group accepts, or 0. UntakenKind is that packet's kind.
+	// If no group accepts the kind of some stored packet, Untaken is that packet's sequence and UntakenKind is its kind. Otherwise Untaken is 0.
 	Untaken     repository.Seq
 	UntakenKind string
 
@@ -96,19 +96,18 @@ type Worker struct {
 	HeartbeatMs int64
 	// SilentMs is the time since its last message.
 	SilentMs int64
-	// Draining is true if the worker has asked for no more packets. BreakerOpen is true if its circuit breaker caused the
-	// drain.
+	// Draining is true if the worker has asked to receive no more packets. BreakerOpen is true if it did so because its circuit breaker opened.
 	Draining, BreakerOpen bool
 	// Busy is true if a handler blocks the worker's process. Unresponsive is true if the worker no longer answers its node.
 	Busy, Unresponsive bool
-	// Name is the worker's name in listings, if different from ID.
+	// Name is the name under which listings show the worker. It is set only if it differs from ID.
 	Name string
 }
 
 const (
-	// MissedHeartbeats is the number of heartbeats after which a silent worker is unresponsive.
+	// MissedHeartbeats is how many heartbeats in a row a worker must miss to count as unresponsive.
 	MissedHeartbeats = 3
-	// A worker is absent after pullGapMs without a pull. The list of workers uses the same limit.
+	// A worker counts as absent if it has not pulled for pullGapMs. The list of workers uses the same limit.
 	pullGapMs = 30_000
 )
 

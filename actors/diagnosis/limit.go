@@ -17,10 +17,10 @@ type Limit struct {
 	Unanswered bool
 }
 
-// The largest values that the settings accept. A suggested command must not exceed them, because it would be refused.
+// These are the largest values that a group's settings accept. A suggested command must not exceed them, because the node would refuse it.
 const maxCount, maxBudget = 1_000_000, 4_000_000_000
 
-// limitStatus returns the status of a ready lane that a limit or a hold delays.
+// limitStatus returns the status of a lane that is ready but is delayed by a limit or a group hold.
 func (f *Facts) limitStatus() (s Status, ok bool) {
 	g, x := &f.Group, &f.Limit
 	if f.GroupLimited && !x.Waits {

@@ -20,8 +20,8 @@ const (
 	CauseDelayed   Cause = "delayed"
 	CauseLongLease Cause = "long_lease"
 	CauseNoWorker  Cause = "no_worker"
-	// CauseQueued and CauseInWork are for lanes that are not stuck, but have unsettled packets. [Cause.Given] tells
-	// whether a queued lane lacks a worker.
+	// CauseQueued and CauseInWork describe lanes that have unsettled packets but are not stuck. [Cause.Given] turns
+	// CauseQueued into CauseNoWorker if the lane has no worker.
 	CauseQueued Cause = "queued"
 	CauseInWork Cause = "in_work"
 )
@@ -34,8 +34,8 @@ const (
 	queuedMs = 1000
 )
 
-// CauseOf returns why a lane is stuck at a log time, and since when. It returns "" if the lane is idle, or only waits
-// for an intended delay.
+// CauseOf returns the reason why a lane is stuck at the log time nowMs, and the time at which the lane became stuck. It
+// returns "" if the lane is idle, or only waits for an intended delay.
 func CauseOf(l *repository.WatchedLane, nowMs int64) (c Cause, sinceMs int64) {
 	next := &l.Next
 	switch {
@@ -60,7 +60,7 @@ func CauseOf(l *repository.WatchedLane, nowMs int64) (c Cause, sinceMs int64) {
 	return "", 0
 }
 
-// Given returns a more exact cause than c, using the reason from the lane's status.
+// Given refines the cause c by taking into account r, which is the reason in the lane's status.
 func (c Cause) Given(r Reason) Cause {
 	switch {
 	case c == CauseQueued && (r == NoWorker || r == Unresponsive || r == VariantStopped):
@@ -74,7 +74,7 @@ func (c Cause) Given(r Reason) Cause {
 // IsStuck reports whether a lane with this cause needs somebody to act.
 func (c Cause) IsStuck() bool { return c != "" && c != CauseQueued && c != CauseInWork }
 
-// Explain is like [Of], for a lane with a cause. Explain suggests a command that unblocks the lane; the command from Of may only show details.
+// Explain is like [Of], but uses the lane's cause to suggest a command that unblocks the lane. The command that [Of] suggests may only show details.
 func Explain(f *Facts, c Cause) Status {
 	s := Of(f)
 	switch c.Given(s.Reason) {

@@ -9,9 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// filterModel is a naive model of a filter's surroundings: a log, waiting clients, and Apply as in
-// docs/internals/replication.md, "Order and deduplication". The filter may propose needlessly, but must never
-// give a wrong answer.
+// filterModel is a simple model of everything around a filter: a log, the waiting clients, and Apply. Its Apply follows "Order and
+// deduplication" in docs/internals/replication.md. The filter may propose a packet needlessly, but must never give a wrong answer.
 type filterModel struct {
 	t         *rapid.T
 	filter    *Filter[int]

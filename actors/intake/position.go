@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/internal/fifo"
 )
 
-// producerState tracks one producer's packets in flight. The packets of the newest epoch with consecutive
-// positions form a chain: element i of flights has the position first+i.
+// producerState tracks one producer's packets in flight. Within the newest epoch, packets whose positions are
+// consecutive form a chain: flights[i] has the position first+i.
 type producerState[W any] struct {
 	name       unique.Handle[string] // interned: each packet is compared with it, and one shared copy stays in the CPU cache
 	known      bool                  // epoch, first and the chain are valid

@@ -27,8 +27,8 @@ type LeasedPacket struct {
 // accepts only a done prefix and at most one failure. So the Batch holds settlements back until
 // they extend that prefix.
 //
-// This file covers the batch's delivery and its end, batch_settle.go the worker's settlements,
-// batch_step.go the commands to propose, and batch_grow.go the packets that are added later.
+// This file handles the delivery and the end of a batch. batch_settle.go handles the worker's settlements,
+// batch_step.go builds the commands to propose, and batch_grow.go adds later packets.
 //
 // T is the caller's ticket for one settlement. Call Reset before use.
 type Batch[T any] struct {
@@ -108,7 +108,7 @@ func (b *Batch[T]) NextDelivery(now time.Duration) (it *LeasedPacket, at int, ok
 
 func (b *Batch[T]) canDeliver() bool { return !b.ended && !b.suspended }
 
-// NoneDelivered reports whether none of the unsettled packets was delivered yet.
+// NoneDelivered reports whether all unsettled packets are still undelivered.
 func (b *Batch[T]) NoneDelivered() bool { return b.delivered <= b.durableEnd }
 
 // Queued returns the items that NextDelivery has not reached yet. They are read-only.

@@ -20,7 +20,7 @@ type FailureDetail struct {
 	AfterMs uint64 // with Retry: the minimum delay before the next attempt
 	// Uncharged makes a Retry not count as an attempt.
 	Uncharged bool
-	// Unstarted means that the worker has started neither this packet nor the lease's later packets.
+	// Unstarted is true if the worker has started neither this packet nor the lease's later packets.
 	Unstarted bool
 }
 
@@ -100,7 +100,7 @@ func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDe
 	return b.addTicket(at, ticket), freed
 }
 
-// IsSettled reports whether the batch has a settlement for a packet, durable or not.
+// IsSettled reports whether the batch has received a settlement for the packet. The settlement need not be durable yet.
 func (b *Batch[T]) IsSettled(seq repository.Seq) bool {
 	at, ok := b.find(seq)
 	return ok && b.recordedOutcome(at) != 0
@@ -161,8 +161,8 @@ func (b *Batch[T]) ReleaseUndelivered() (freed int) {
 	return b.stopAt(b.delivered)
 }
 
-// ReleaseUnsettled returns the first unsettled packet and all later packets to the lane, even if they were delivered. Call
-// it when the worker reports that it will not process them. The argument has the meaning of FailureDetail.Unstarted.
+// ReleaseUnsettled gives the first unsettled packet and all later packets back to the lane, even if they were delivered.
+// Call it when the worker reports that it will not process them. The argument has the meaning of FailureDetail.Unstarted.
 func (b *Batch[T]) ReleaseUnsettled(unstarted bool) (freed int) {
 	if b.ended {
 		return 0

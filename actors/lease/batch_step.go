@@ -2,8 +2,8 @@ package lease
 
 import "github.com/waystation/waystation/actors/repository"
 
-// maxStepBytes limits the results and next packets in one step, so that a settlement does not become an entry of 32
-// MiB. A single result may exceed it.
+// maxStepBytes limits the total size of the results and next packets in one step. Without the limit, one settle command
+// could produce a raft entry of 32 MiB. A single result may exceed the limit.
 const maxStepBytes = 512 << 10
 
 // Step is one settle command to propose. Its slices belong to the batch, and are valid until
@@ -61,8 +61,7 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 	return s, true
 }
 
-// addExtras adds a settlement's cost and hold. A command has one cost, because a group with a budget leases
-// one packet at a time.
+// addExtras copies a settlement's cost and hold into the step. One cost per step is enough, because a group that has a budget gets only one packet per lease.
 func (s *Step) addExtras(x *Extras) {
 	if x != nil {
 		s.Cost, s.HoldGroup = x.Cost, x.HoldGroup
@@ -86,10 +85,9 @@ func (it *LeasedPacket) stepBytes() int {
 	return n
 }
 
-// Overtake abandons the step in flight if all later packets are done too. NextStep can then complete the lease
-// without waiting. The new step includes the abandoned step's packets, so the outcome is the same if the abandoned
-// step is applied earlier, later or never. Overtake does nothing if there are results or extras, because they
-// would be written twice.
+// Overtake abandons the step in flight if all later packets are done too. NextStep can then complete the lease without
+// waiting. The new step includes the abandoned step's packets, so it does not matter whether the abandoned step is applied
+// earlier, later or never. Overtake does nothing if there are results or extras, because they would be written twice.
 func (b *Batch[T]) Overtake() {
 	if !b.stepInFlight || b.stepEnd == len(b.items) || b.stopIndex < len(b.items) {
 		return

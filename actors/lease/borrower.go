@@ -27,12 +27,12 @@ type Borrower struct {
 	cap       repository.Amount
 	reserved  repository.Amount // share that is reserved for grants in flight
 	returning repository.Amount // share that is being returned to the home
-	turn      repository.Amount // unused share that was lent for a ticket; exempt from the cap
+	turn      repository.Amount // unused share that was lent for a ticket; the cap does not apply to this share
 	overdrawn bool              // copied from the home's last answer
 
 	waiting, served Claim
 	servedAmong     [repository.Priorities]int // the priorities that were ready when the lane was served
-	picked          bool                       // a session has picked the served lane
+	picked          bool                       // true once a session has picked the served lane
 	ticket          uint64
 	demand          repository.Amount // the recent use of share, measured when the current ticket was created
 	queued          bool
@@ -109,8 +109,8 @@ func (b *Borrower) fitting(a *repository.Allowance, c *Claim) uint64 {
 	return n
 }
 
-// Reserve reserves share for a grant, and returns its number of packets. The caller must Release the charge
-// when the grant has been applied or has failed.
+// Reserve reserves share for a grant, and returns how many packets the grant may have. The caller must pass the
+// returned charge to Release when the grant has been applied or has failed.
 func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) (packets int, charge repository.Amount) {
 	if b.EndTurn(c.Repo) {
 		b.turns.next(&b.servedAmong)
@@ -132,7 +132,7 @@ func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) 
 	return int(n), charge
 }
 
-// Wait makes a lane wait for more share, under a new ticket. It returns false if another lane is already waiting.
+// Wait creates a new ticket for a lane, which then waits for more share. It returns false if another lane is already waiting.
 func (b *Borrower) Wait(c Claim) bool {
 	if b.waiting.Repo != "" {
 		return false
@@ -165,13 +165,12 @@ func (b *Borrower) Release(charge repository.Amount) {
 // Waiting returns the lane that waits for share. No other lane may be picked until this lane is served.
 func (b *Borrower) Waiting() Claim { return b.waiting }
 
-// Queued reports whether the home has answered that the waiting lane cannot get share now, and which resource is exhausted.
+// Queued reports whether the home has answered that the waiting lane cannot get share now. If so, it also returns the exhausted resource.
 func (b *Borrower) Queued() (lacks repository.Resource, ok bool) {
 	return b.lacks, b.queued && b.waiting.Repo != ""
 }
 
-// SetCost changes the cost of the waiting lane, whose first packet may have been replaced. The lane keeps
-// its ticket.
+// SetCost updates the waiting lane's cost, which can change when the lane's first packet is replaced. The lane keeps its ticket.
 func (b *Borrower) SetCost(repo string, cost uint32) {
 	if b.waiting.Repo == repo {
 		b.waiting.Cost = cost
@@ -181,10 +180,10 @@ func (b *Borrower) SetCost(repo string, cost uint32) {
 // Served returns the lane that should be picked first, or "".
 func (b *Borrower) Served() string { return b.served.Repo }
 
-// MarkPicked records that a session has picked the served lane. Reserve or EndPick must follow.
+// MarkPicked records that a session has picked the served lane. The caller must then call Reserve or EndPick.
 func (b *Borrower) MarkPicked() { b.picked = true }
 
-// EndPick calls EndTurn, unless the lane was refused and served again after it was picked.
+// EndPick ends the turn of a picked lane. It does nothing if the lane has been refused since the pick and has received a new turn.
 func (b *Borrower) EndPick(repo string) {
 	if b.picked {
 		b.EndTurn(repo)
@@ -239,8 +238,8 @@ func (b *Borrower) Serve(a *repository.Allowance, now time.Duration) {
 	}
 }
 
-// GiveBack reports whether share should be returned, and the value for Borrow.Keep. If so, the caller must call GaveBack after the
-// borrow command has ended. The parameter ready is true if the partition has lanes for the group's workers.
+// GiveBack reports whether share should be returned to the home. If so, it also returns the value for Borrow.Keep, and the caller must
+// call GaveBack after the borrow command has ended. The parameter `ready` is true if the partition has lanes for the group's workers.
 func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Duration) (keep repository.Amount, due bool) {
 	b.advance(now)
 	idle, patience := now-b.usedAt, b.patience()
@@ -285,7 +284,7 @@ func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
 		}
 		for r, need := range q.Need {
 			if need > 0 {
-				q.Want[r] = max(need*packets, 2*b.demand[r]) // request twice the recent use, so that a few loans reach any rate
+				q.Want[r] = max(need*packets, 2*b.demand[r]) // request twice the recent use, so that the share reaches any rate after a few loans
 			}
 		}
 	}

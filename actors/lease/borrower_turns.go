@@ -8,7 +8,7 @@ import (
 
 // Fronts describes the ready lanes that a partition's workers could take next.
 type Fronts struct {
-	// Repos has the first ready lane of each priority, or "". Lanes counts all ready lanes.
+	// Repos holds, for each priority, the first ready lane or "". Lanes is the total number of ready lanes.
 	Repos [repository.Priorities]string
 	Lanes int
 	// Split is true if a variant divides the lanes between two kinds of workers.
@@ -62,7 +62,7 @@ func (b *Borrower) readyPriorities() *[repository.Priorities]int {
 	return &ready
 }
 
-// patience returns how long share and turns stay reserved for ready lanes that no worker takes.
+// patience returns how long share and turns stay reserved if lanes are ready but no worker takes them.
 func (b *Borrower) patience() time.Duration {
 	if b.fronts.Split { // the ready lanes may be for the variant's workers while the stable workers are idle, or the reverse
 		return keepIdle

@@ -13,7 +13,7 @@ const (
 	// bytesPerCredit is the expected size of one packet that uses credit together with its extra
 	// packets. It bounds the worker's memory.
 	bytesPerCredit = 256 << 10
-	// maxGrownLease limits the packets of a growing lease, because the leader and the entry node keep a record of each packet.
+	// maxGrownLease limits the number of packets in a growing lease, because the leader and the entry node keep a record of each packet.
 	maxGrownLease = 2048
 )
 
@@ -84,9 +84,9 @@ func (z Sizes) Packets(credit int) int {
 	return max(credit, min(credit*z.Large/max(z.Batch, 1), credit*z.perCredit, z.Large))
 }
 
-// Growth returns the credit and the packets to add to a lease: at least a batch, or nothing. The arguments are the
-// lease's number of packets, the credit that the lease holds, and the free credit. A quarter of held+free stays unused,
-// so that a hanging handler leaves credit for other lanes.
+// Growth returns how much credit and how many packets to add to a lease. It returns zeros if less than one batch could
+// be added. The arguments are the lease's number of packets, the credit that the lease holds, and the free credit. A
+// quarter of held+free stays unused, so that other lanes still get credit if a handler hangs.
 func (z Sizes) Growth(size, held, free int) (credit, packets int) {
 	z.Large, credit = z.Grown-size, (3*free-held)/4
 	if credit = min(credit, z.Large); credit < z.Batch {

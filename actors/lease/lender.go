@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Lender is the queue of the partitions that borrow a group's limits, on the leader of the group's home.
-// The zero value is empty. A new leader starts with an empty queue, which the partitions fill again.
+// Lender queues the partitions that want to borrow a share of a group's limits. It runs on the leader of the group's
+// home. The zero value is an empty queue. A new leader starts with an empty queue, which the partitions fill again.
 //
 // Tickets are served in order of arrival. Free share is reserved for a ticket until its whole need is covered, so that
 // cheap packets cannot starve an expensive packet. While a ticket waits, the remainder of the limit is divided equally
@@ -63,15 +63,15 @@ type Home struct {
 // isOverdrawn reports whether the partitions together may have exceeded the limit of resource r.
 func (h *Home) isOverdrawn(r int) bool { return h.Overdrawn && h.Free[r] == 0 && h.Limit[r] > 0 }
 
-// Reply is the current answer to a partition's request. Due means that the answer has new information and should be sent now.
+// Reply is the current answer to a partition's request. Due is true if the answer has new information and should be sent now.
 type Reply struct {
 	Partition repository.PartitionID
 	ShareAnswer
 	Due bool
 }
 
-// Plan returns the commands to propose, and the replies to the partitions that need no command. It omits commands that
-// would change nothing. Call Plan again once the commands are applied.
+// Plan returns the commands that the caller must propose, and a reply for each partition that needs no command. A
+// command is returned only if it would change the state. Call Plan again once the commands are applied.
 func (l *Lender) Plan(h *Home) (lends []repository.Lend, replies []Reply) {
 	accounts, free, overdrawn := l.openAccounts(h)
 	byPriority := l.hasMixedPriorities()
@@ -108,7 +108,7 @@ func (l *Lender) Plan(h *Home) (lends []repository.Lend, replies []Reply) {
 type account struct {
 	*asker
 	answer  ShareAnswer
-	changed bool              // the request has a return, a hold or a debt that the home has not applied
+	changed bool              // true if the request reports returned share, a hold or a debt that the home has not applied yet
 	share   repository.Amount // the share or the debt, whichever is larger, after the request is applied
 	target  repository.Amount // the share after this plan
 	lack    repository.Amount // the additional share that the ticket needs
@@ -120,8 +120,8 @@ func (x *account) asks() bool { return x.lack != repository.Amount{} }
 
 func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
 
-// openAccounts returns the accounts in the queue's order, and the share that is free after all returns.
-// overdrawn includes the debts that are not applied yet, so that the other partitions stop one entry sooner.
+// openAccounts returns the accounts in the queue's order, and the share that will be free once all returned share is recorded.
+// The last result also considers debts that are not applied yet, so that the other partitions stop one raft entry sooner.
 func (l *Lender) openAccounts(h *Home) (accounts []account, free repository.Amount, overdrawn bool) {
 	accounts, free, overdrawn = make([]account, len(l.askers)), h.Free, h.Overdrawn
 	var debts repository.Amount
@@ -170,8 +170,8 @@ func serveInOrder(accounts []account, free repository.Amount) {
 	}
 }
 
-// serve lends the share that the account needs, plus a part of the remaining free share. If too little is free, serve
-// reserves the available share instead. The parameter waiters counts this ticket and all later tickets.
+// serve lends the share that the account needs, plus a part of the remaining free share. If too little is free, serve reserves
+// the available share instead. The last argument is the number of tickets that remain to be served, including this ticket.
 func (x *account) serve(free *repository.Amount, waiters int) {
 	for r, lack := range x.lack {
 		x.short[r] = lack > free[r]
@@ -210,7 +210,7 @@ func setCaps(h *Home, accounts []account, byPriority, overdrawn bool) (settled b
 	return settled
 }
 
-// mustLearnCap reports whether the partition would keep too much share unless it is answered now. A raised cap is not urgent.
+// mustLearnCap reports whether the partition must be answered now, because it would otherwise keep too much share. News of a higher cap can wait.
 func (x *account) mustLearnCap(r int) bool {
 	return x.answer.Cap[r] < min(x.Cap[r], x.share[r]) || x.answer.Overdrawn && !x.Overdrawn && x.share[r] > 0
 }

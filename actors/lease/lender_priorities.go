@@ -61,7 +61,7 @@ func (l *Lender) serveByPriority(accounts []account, free repository.Amount) {
 	}
 }
 
-// queuesByPriority groups the accounts with tickets by priority. A priority without tickets gets an account that will soon have a ticket.
+// queuesByPriority returns, for each priority, the accounts that have a ticket. If there are none, it uses an account that will soon have a ticket.
 func queuesByPriority(accounts []account) (queues [repository.Priorities][]*account) {
 	for i := range accounts {
 		if x := &accounts[i]; x.asks() {

@@ -12,7 +12,7 @@ type ReadyLane struct {
 
 	state        laneState
 	generation   uint64 // only the queuedLane with this generation is valid
-	readyAgain   bool   // an event arrived while the lane was taken; nextPriority is that event's priority
+	readyAgain   bool   // true if an event arrived while the lane was taken; nextPriority is that event's priority
 	skipped      uint8  // how often TakePreferred preferred a later lane
 	nextPriority repository.Priority
 }
@@ -131,7 +131,7 @@ func (w *ReadyWindow) Take(priority repository.Priority) (*ReadyLane, bool) {
 	return nil, false
 }
 
-// First returns the priority's longest-ready lane for which accept returns true, or "". The lane stays in the window.
+// First returns the lane of the given priority that has been ready longest, or "". It skips lanes that the callback rejects. The lane stays in the window.
 func (w *ReadyWindow) First(priority repository.Priority, accept func(repo string) bool) string {
 	q := &w.queues[priority]
 	for q.Len() > 0 && !q.Peek(0).isReady() { // drop stale elements, because Claim does not remove its lane from the queue

@@ -22,8 +22,7 @@ type State interface {
 	View(f func(m *repository.View) error) error
 	// Update calls f with the core, and commits eff unless f fails.
 	Update(f func(m *repository.Machine, eff *repository.Effects) error) error
-	// WrapError adds the partition to err, and marks a damaged record as storage.ErrCorrupt. It returns
-	// nil for nil.
+	// WrapError adds the partition's number to err, and marks a damaged record as storage.ErrCorrupt. It returns nil if err is nil.
 	WrapError(err error) error
 }
 
@@ -42,8 +41,8 @@ func NewSpiller(state State) *Spiller {
 	})
 }
 
-// SpillableIndex returns an index <= upTo through which nearly all packets are settled, so that a spill copies
-// very little. The arguments are passed to [repository.View.SpillableIndex].
+// SpillableIndex returns a log index that is at most upTo. Nearly all packets up to that index are settled, so a spill
+// up to there copies very little. The arguments are passed to [repository.View.SpillableIndex].
 func (s *Spiller) SpillableIndex(upTo uint64, patient bool) (index uint64, err error) {
 	err = s.state.View(func(m *repository.View) (err error) {
 		index, err = m.SpillableIndex(upTo, patient)
@@ -62,8 +61,7 @@ func (s *Spiller) PlanSpill(upTo uint64, budget int, need func(index uint64, fro
 	return reached, s.state.WrapError(err)
 }
 
-// LiveBytes returns the original size of the retained packets, in the log or in the spill. It omits dead
-// letters.
+// LiveBytes returns the uncompressed size of the retained packets, whether they are in the log or have been spilled. Dead letters are not counted.
 func (s *Spiller) LiveBytes() int64 {
 	return repository.Read(s.state, func(m *repository.View) int64 {
 		_, bytes := m.Retained()

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// pausePerWaiter is the pause between two checks of AwaitPacket, per waiting caller. It limits the total to 10,000 checks per second.
+// Between two checks, AwaitPacket pauses for pausePerWaiter multiplied by the number of waiting callers. This allows 10,000 checks per second in total.
 const pausePerWaiter = 100 * time.Microsecond
 
 // AwaitPacket blocks until a repository reaches the given sequence, or the waiting time ends. The repository need not

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// MaxPreviewBytes limits LookupPacketRequest.preview.
+	// MaxPreviewBytes is the largest value that LookupPacketRequest.preview may have.
 	MaxPreviewBytes = 8 << 20
 	// maxZstdWindow limits the memory that a zstd header can request for decompression. The zstd command exceeds this
 	// limit only with --ultra or --long.

@@ -122,8 +122,8 @@ func runForEachMatch(ctx context.Context, p Partition, o *DeadLetterCommand, f r
 	return out, err
 }
 
-// awaitWalkBelowLevelInstantMarks waits until a group's seeks and purges have reached all lanes, because their walk
-// would otherwise skip a packet that is redriven under the same sequence. From LevelInstantMarks on, no wait is needed.
+// awaitWalkBelowLevelInstantMarks waits until a group's seeks and purges have been applied to all lanes. Otherwise they would
+// skip a packet that is redriven under the same sequence. At the feature level LevelInstantMarks or higher, no wait is needed.
 func awaitWalkBelowLevelInstantMarks(ctx context.Context, p Partition, g repository.GroupID) error {
 	for {
 		waits := false

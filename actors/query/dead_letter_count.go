@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// lettersPerStep bounds the dead letters that one count, or one page with an ErrorFilter, examines.
+	// lettersPerStep limits how many dead letters are examined for one count, or for one page of a listing that uses an ErrorFilter.
 	lettersPerStep = 25_000
-	// lettersPerView limits the dead letters that are read while Apply is blocked.
+	// lettersPerView limits how many dead letters are read while Apply is blocked.
 	lettersPerView = 256
 	// maxClockWait limits how long a count waits for this node's log time to pass the end of the requested time range.
 	maxClockWait = time.Second
@@ -28,9 +28,9 @@ var refusedClockBehind = &refuse.Refusal{
 	Message: "the clock of the partition's leader is behind, so later dead letters could not be told from the counted ones: see `waystation nodes`",
 }
 
-// CountDead counts the dead letters that q selects. It starts at q's cursor, and reads only the cursor's
-// partition, which this node must lead. q.UntilMs must be set. Names in the response have no namespace prefix.
-// CountDead waits for a read barrier, and also while too many other scans are running.
+// CountDead counts the dead letters that q selects. It starts at q's cursor, and reads only the cursor's partition,
+// which this node must lead. q.UntilMs must be set. Names in the response have no namespace prefix. CountDead waits for
+// a read barrier. It also waits if too many other scans are running.
 func (h *Handler) CountDead(ctx context.Context, q DeadLetterQuery) (*waystationv1.CountDeadLettersResponse, error) {
 	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, err
@@ -75,8 +75,8 @@ func (h *Handler) CountDead(ctx context.Context, q DeadLetterQuery) (*waystation
 	return out, nil
 }
 
-// awaitLogTimeAfter waits until this node's log time is after ms, so that new dead letters get a later time. ms comes
-// from the entry node, whose log time may be slightly ahead.
+// awaitLogTimeAfter waits until this node's log time has passed the given time, so that new dead letters get a later
+// time. The given time was chosen by the entry node, whose log time may be slightly ahead.
 func (h *Handler) awaitLogTimeAfter(ctx context.Context, ms int64) error {
 	for begun := time.Now(); h.cfg.NowMs() <= ms; {
 		if time.Since(begun) > maxClockWait {

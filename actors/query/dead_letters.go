@@ -222,7 +222,7 @@ func failuresProto(list []repository.Failure) (out []*waystationv1.Failure) {
 	return out
 }
 
-// addDeadPacket adds the packet's id to x. If whole is true, it also adds the packet. A read error is only logged.
+// addDeadPacket adds the packet's id to x. If the last argument is true, it also adds the whole packet. A read error is only logged.
 func (h *Handler) addDeadPacket(x *waystationv1.DeadLetter, p Partition, ref repository.Ref, whole bool) error {
 	b, err := readPayload(p, ref)
 	if err != nil {

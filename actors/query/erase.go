@@ -10,8 +10,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Erase is like Cancel, and also removes the packet's dead letters, results, output and kept content from the
-// state. The logs of the replicas still have the content, in entries before the response's index.
+// Erase is like Cancel, and also removes the packet's dead letters, results, output and kept content from the state.
+// The content remains in the replicas' logs, but only in entries before the index that the response reports.
 //
 // If several packets have used the same id, Erase removes all of them, and returns the outcome of the last erase. The
 // sequence is 0 if none of these packets still has a record.

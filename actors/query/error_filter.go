@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/internal/errorgroup"
 )
 
-// ErrorFilter selects dead letters by their last errors. Its fields are as in waystationv1.CountDeadLettersRequest. The
-// zero value selects all.
+// ErrorFilter selects dead letters by their last errors. Its fields have the same meaning as in
+// waystationv1.CountDeadLettersRequest. The zero value selects all dead letters.
 type ErrorFilter struct{ ErrorGroup, Text string }
 
 // Check returns a refusal if f is not valid.
@@ -25,7 +25,7 @@ func (f ErrorFilter) Check() error {
 	return nil
 }
 
-// Matcher returns a function that reports whether f selects a dead letter. It is not safe for concurrent use.
+// Matcher returns a predicate that is true for the dead letters that f selects. The predicate is not safe for concurrent use.
 func (f ErrorFilter) Matcher() func(reason, lastError string) bool {
 	text := caseless.NewFinder(f.Text)
 	return func(reason, lastError string) bool {

@@ -76,7 +76,7 @@ func (c *Config) Validate() error {
 	})
 }
 
-// maxScans limits the searches and counts that run at once, because each keeps a core busy.
+// maxScans limits how many searches and counts run at the same time, because each of them keeps a CPU core busy.
 const maxScans = 2
 
 // Handler answers queries. It has no goroutine, and is safe for concurrent use. Its errors are
@@ -135,8 +135,7 @@ func groupsOf(m *repository.View, repo string) []repository.GroupConfig {
 	return slices.DeleteFunc(m.GroupsOf(namespace.Of(repo)), func(g repository.GroupConfig) bool { return !g.Filter.TakesRepo(namespace.Plain(repo)) })
 }
 
-// runCommand proposes a tagged command to p, and waits for its outcome. The function find extracts the outcome from the
-// entry's results.
+// runCommand proposes a tagged command to p, and waits for its outcome. The last argument extracts that outcome from the entry's results.
 func runCommand[T any](ctx context.Context, p Partition, add func(*repository.EntryBuilder), tag uint64, find func(*repository.Results, uint64) (T, error)) (T, error) {
 	var out, none T
 	err := cadence.Await(ctx, func(done func(error)) {

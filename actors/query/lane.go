@@ -15,7 +15,7 @@ import (
 const (
 	defaultLanePage = 50
 	maxLanePage     = 200
-	// lanePacketsPerView limits the packets that are read while Apply is blocked. It is low because each packet may need a dead letter search.
+	// lanePacketsPerView limits how many packets are read while Apply is blocked. It is low because each packet may require a search for its dead letter.
 	lanePacketsPerView = 16
 	// A packet's id and kind are stored only in its payload. Because consoles request a page every few seconds, a page
 	// reads only payloads of up to maxLabeledBytes each, and maxLabeledPageBytes in total.
@@ -23,7 +23,7 @@ const (
 	maxLabeledPageBytes = 2 << 20
 )
 
-// LaneQuery asks for a page of a lane. Its fields are as in waystationv1.ReadLaneRequest.
+// LaneQuery asks for a page of a lane. Its fields have the same meaning as in waystationv1.ReadLaneRequest.
 type LaneQuery struct {
 	Repo, Group string
 	From        repository.Seq

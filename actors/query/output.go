@@ -14,7 +14,7 @@ import (
 // outputPageBytes limits the output in one response, so that a slow reader holds little memory.
 const outputPageBytes = 64 << 10
 
-// OutputQuery identifies a packet and a group like a ResultQuery, and adds the reader's position in the output.
+// OutputQuery extends a ResultQuery, which identifies a packet and a group, by the reader's position in the packet's output.
 type OutputQuery struct {
 	ResultQuery
 	Run    repository.Token // the lease token of the attempt being read; 0 if the reader has no output yet
@@ -26,8 +26,8 @@ func (q *OutputQuery) HasNews(x *waystationv1.ReadOutputResponse) bool {
 	return x.GetRun() != uint64(q.Run) || len(x.GetData()) > 0 || x.GetOutcome() != nil
 }
 
-// ReadOutput returns the next part of a packet's live output, and waits up to q.WaitMs for news. The response
-// and its outcome lack the repository and the group. The outcome must not be modified.
+// ReadOutput returns the next part of a packet's live output. If nothing is new, it waits up to q.WaitMs. The fields for
+// the repository and the group are left empty in the response and in its outcome. The caller must not modify the outcome.
 //
 // A reader that follows a run needs no read barrier. Any output beyond its position is safe to return, because a run
 // only grows and a later run has a higher token. A barrier is needed only where an outdated state would give a wrong
@@ -58,7 +58,7 @@ type outputCall struct {
 
 	// These fields hold the results of the last read.
 	at   repository.PacketStatus
-	gone bool // neither the reader's run nor a later run is stored
+	gone bool // true if neither the reader's run nor a later run is stored
 }
 
 // isFollowing reports whether the packet is pending and the applied state has reached the reader's position.

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// newOutputHandler returns a handler whose packet 1 is leased, and has the output "abc".
+// newOutputHandler returns a handler in which packet 1 is leased. That packet's live output is "abc".
 func newOutputHandler(t *testing.T) (*Handler, *stubPartition, OutputWrite) {
 	h, p, _ := newStubHandler(1)
 	cluster := repository.DefaultConfig()

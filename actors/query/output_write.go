@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// MaxOutputWriteBytes limits the data of one write.
+	// MaxOutputWriteBytes is the maximum size of the data in one write.
 	MaxOutputWriteBytes = 256 << 10
 	// maxProposedOutputBytes limits the live output in a partition's entry, so that output does not delay packets and
 	// settlements. maxQueuedOutputBytes limits the writes that wait to be proposed.
@@ -40,7 +40,7 @@ type outputQueue struct {
 	proposed *semaphore.Weighted
 }
 
-// RefusedOutputLevel refuses live output in a cluster that cannot store it yet.
+// RefusedOutputLevel is the refusal for live output while the cluster's feature level is too low.
 var RefusedOutputLevel = refuse.Invalid("", "live output needs a higher feature level: update all nodes, and then run `waystation upgrade`")
 
 var (
@@ -54,8 +54,8 @@ var (
 	}
 )
 
-// WriteOutput appends to a packet's live output, and returns once that is applied here. After an error it may
-// be unknown whether the data was stored; repeating the write is harmless. w.Data must not be modified afterwards.
+// WriteOutput appends to a packet's live output, and returns once this node has applied the write. After an error it
+// may be unknown whether the data was stored; repeating the write is harmless. w.Data must not be modified afterwards.
 func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1.WriteOutputResponse, error) {
 	if err := w.check(); err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (w *OutputWrite) check() error {
 	return refuse.CheckRepository(w.Repo)
 }
 
-// checkOutputLevel refuses live output if the feature level is too low. It waits for a read barrier only before refusing.
+// checkOutputLevel refuses live output if the feature level is too low. Before it refuses, it waits for a read barrier and checks the level again.
 func checkOutputLevel(ctx context.Context, p Partition) error {
 	check := func(m *repository.View) error {
 		if m.Config().FeatureLevel < repository.LevelCostly {
@@ -121,7 +121,7 @@ func checkOutputLevel(ctx context.Context, p Partition) error {
 	return refuse.OrInternal(p.View(check))
 }
 
-// addPacketFields adds the packet's kind and id to the first write of an attempt. Apply cannot read them from the payload.
+// addPacketFields adds the packet's kind and id to the first write of an attempt, because Apply cannot read them from the payload.
 func addPacketFields(ctx context.Context, p Partition, w *repository.OutputWrite) error {
 	if w.Offset != 0 {
 		return nil

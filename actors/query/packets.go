@@ -91,7 +91,7 @@ type LookupOptions struct {
 	Failures bool
 }
 
-// Inspect is Lookup with options.
+// Inspect is like Lookup, but accepts options.
 func (h *Handler) Inspect(ctx context.Context, repo string, name PacketName, o LookupOptions) (*PacketInfo, error) {
 	if err := name.check(); err != nil {
 		return nil, err
@@ -146,8 +146,8 @@ func (h *Handler) Inspect(ctx context.Context, repo string, name PacketName, o L
 	return info, nil
 }
 
-// addGroupStates adds the packet's state in each group to info, following redrives. It also stores each group's
-// filter in the map. The callback is called for each dead letter or redriven packet that still refers to the payload.
+// addGroupStates adds to info the packet's state in each group. For a redriven packet, that is the state after the redrive. It also
+// stores each group's filter in the map. The callback is called for each dead letter or redriven packet that still refers to the payload.
 func (h *Handler) addGroupStates(m *repository.View, repo string, o LookupOptions, info *PacketInfo, filters map[string]*repository.Filter, found func(ref repository.Ref, acceptedMs int64)) error {
 	for _, g := range groupsOf(m, repo) {
 		if o.Group != "" && g.Name != o.Group {

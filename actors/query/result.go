@@ -17,8 +17,8 @@ const (
 	ResultPending = "pending"
 	ResultDone    = "done"
 	ResultDead    = "dead"
-	// ResultCancelled means that the packet was cancelled or erased before the group had settled it, or that the
-	// packet was removed from this group for the reason in PacketResult.Reason.
+	// ResultCancelled means that the packet was cancelled or erased before the group had settled it. It can also mean that
+	// the packet was removed from this group. PacketResult.Reason then says why.
 	ResultCancelled = "cancelled"
 	// ResultSuperseded means that the packet in PacketResult.SupersededBy has replaced this one.
 	ResultSuperseded = "superseded"
@@ -43,9 +43,9 @@ const maxGroupWait = 5 * time.Second
 // groupPollInterval is the time between checks for that group. A check reads only memory.
 const groupPollInterval = 50 * time.Millisecond
 
-// Result returns the result that a group's worker stored for a packet. It blocks for a read barrier
-// unless the result is stored and final. It then waits up to q.WaitMs for the packet to be settled,
-// and otherwise reports it as pending. The answer lacks the repository and the group, and must not be modified.
+// Result returns the result that a group's worker stored for a packet. Unless a final result is already stored, it waits
+// for a read barrier, and then up to q.WaitMs for the packet's settlement. A packet that is still unsettled is reported
+// as pending. The answer's fields for the repository and the group are left empty. The caller must not modify the answer.
 func (h *Handler) Result(ctx context.Context, q ResultQuery) (*waystationv1.PacketResult, error) {
 	over := time.NewTimer(time.Duration(q.WaitMs) * time.Millisecond)
 	defer over.Stop()
@@ -56,7 +56,7 @@ func (h *Handler) Result(ctx context.Context, q ResultQuery) (*waystationv1.Pack
 	return a.run(ctx, over.C)
 }
 
-// newResultCall checks q, and finds its group and partition. It sets q.Seq if q.ID may be a sequence.
+// newResultCall validates q, and finds its group and partition. If q.OrSequence is set, it resolves q.ID to a sequence and stores that in q.Seq.
 func (h *Handler) newResultCall(ctx context.Context, q *ResultQuery) (*resultCall, error) {
 	wait := time.Duration(q.WaitMs) * time.Millisecond
 	if err := (&PacketName{Seq: q.Seq, ID: q.ID}).check(); err != nil {
@@ -149,8 +149,7 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*waystatio
 	}
 }
 
-// isFinal reports whether a result is permanent: no seek can queue its packet again, including a seek that this node
-// has not applied yet.
+// isFinal reports whether a result is permanent. That is the case if no seek can queue the packet again, not even a seek that this node has yet to apply.
 func (a *resultCall) isFinal(x *waystationv1.PacketResult) bool {
 	var stored repository.RetainedPacket
 	err := a.p.View(func(m *repository.View) (err error) {

@@ -12,9 +12,9 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// resultCache holds recently requested results, decompressed. A cached result is valid until it expires, because
-// only a seek can change a result, and a deleted group's id is never reused. The sequence of a packet id can
-// change, so the caller reads the sequence from the applied state. The cache is safe for concurrent use.
+// resultCache holds recently requested results in decompressed form. A cached result is valid until it expires, because
+// only a seek can change a result, and a deleted group's id is never reused. The sequence of a packet id can change, so
+// the caller reads the sequence from the applied state. The cache is safe for concurrent use.
 type resultCache struct {
 	cache   weightedCache
 	lookups *prometheus.CounterVec

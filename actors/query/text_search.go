@@ -20,19 +20,19 @@ import (
 )
 
 const (
-	// maxTextBytes limits the text of a search.
+	// maxTextBytes is the maximum length of the text to search for.
 	maxTextBytes = 256
 	// A search step ends as soon as it has exceeded one of these two limits.
 	textStepBytes = 32 << 20
 	textStepTime  = 500 * time.Millisecond
-	// maxSearchedContent limits the decompressed bytes of one packet. They are searched in chunks of textChunkBytes.
+	// maxSearchedContent limits how many bytes of one packet are decompressed and searched. The search reads them in chunks of textChunkBytes.
 	maxSearchedContent = 64 << 20
 	textChunkBytes     = 64 << 10
 	// excerptBytes limits the context that is shown on each side of a match.
 	excerptBytes = 60
 )
 
-// TextQuery asks for one step of a search. Its fields are as in waystationv1.SearchPacketsRequest.
+// TextQuery asks for one step of a search. Its fields have the same meaning as in waystationv1.SearchPacketsRequest.
 type TextQuery struct {
 	Repo, Text string
 	Limit      uint32
@@ -52,7 +52,7 @@ func (q *TextQuery) Check() error {
 	return nil
 }
 
-// SearchText does one step of a search in a repository's stored packets. It waits for a read barrier, and while too many scans are running.
+// SearchText does one step of a search in a repository's stored packets. It waits for a read barrier. It also waits if too many scans are running.
 func (h *Handler) SearchText(ctx context.Context, q TextQuery) (*waystationv1.SearchPacketsResponse, error) {
 	if err := q.Check(); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (h *Handler) SearchText(ctx context.Context, q TextQuery) (*waystationv1.Se
 	}
 }
 
-// storedFrom returns up to payloadsPerView of a repository's payloads in order, starting at the given sequence. It covers all groups.
+// storedFrom returns a repository's payloads in order, starting at the given sequence. It covers all groups, and returns at most payloadsPerView payloads.
 func storedFrom(ctx context.Context, p Partition, repo string, from repository.Seq) (list []repository.StoredPayload, err error) {
 	keepLowest := func() {
 		slices.SortFunc(list, func(a, b repository.StoredPayload) int { return cmp.Compare(a.Seqs[0], b.Seqs[0]) })

@@ -9,14 +9,14 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// The search for packets that no group takes is limited, because it must read each packet's kind from the payload.
+// These constants limit the search for packets that no group accepts. The search is expensive, because it reads each packet's kind from the payload.
 const (
 	untakenSearchPackets = 50 // applies separately to the newest and to the oldest packets
 	untakenSearchBytes   = 16 << 20
 )
 
-// findUntaken looks for a stored packet whose kind no group takes, often because of a typo, and adds it to each lane's facts. It
-// searches the newest packets first. It also searches the oldest, because untaken packets stay stored longer than settled packets.
+// findUntaken looks for a stored packet that no group accepts, often because its kind has a typo. It records that packet in each lane's facts. It
+// searches the newest packets first, and then the oldest packets, because a packet that no group accepts stays stored longer than settled packets.
 func findUntaken(p Partition, repo string, head repository.Seq, lanes []diagnosis.Facts) {
 	if len(lanes) == 0 || slices.ContainsFunc(lanes, func(f diagnosis.Facts) bool { return len(f.Group.Filter.Kinds) == 0 }) {
 		return

@@ -13,8 +13,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Cancel removes a waiting packet for all groups, and returns once that is applied here. This node
-// must lead the repository's partition, which must be at repository.LevelManaged. After an error it is
+// Cancel removes a waiting packet from all groups, and returns once this node has applied the change. This node must
+// lead the repository's partition, and the feature level must be at least repository.LevelManaged. After an error it is
 // unknown whether the packet was cancelled; repeating the call is harmless.
 func (h *Handler) Cancel(ctx context.Context, repo string, name PacketName) (*peerv1.CancelResponse, error) {
 	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelManaged)
@@ -24,7 +24,7 @@ func (h *Handler) Cancel(ctx context.Context, repo string, name PacketName) (*pe
 	return h.withdraw(ctx, p, w, (*repository.EntryBuilder).AddCancel)
 }
 
-// CancelIn is like Cancel, but affects only one group. The partition must be at repository.LevelCostly.
+// CancelIn is like Cancel, but affects only one group. The partition's feature level must be at least repository.LevelCostly.
 func (h *Handler) CancelIn(ctx context.Context, g repository.GroupID, repo string, name PacketName) (*peerv1.CancelResponse, error) {
 	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelCostly)
 	if err != nil {
@@ -73,7 +73,7 @@ func (h *Handler) Find(ctx context.Context, repo string, name PacketName) (seq r
 
 var refusedNoSequence = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "sequence", Message: "the repository has no packet with this number"}
 
-// prepareWithdrawal checks the given feature level, and returns the partition and the command for a cancel or erase.
+// prepareWithdrawal returns the partition and the command for a cancel or an erase. It fails if the partition has not reached the given feature level.
 func (h *Handler) prepareWithdrawal(ctx context.Context, repo string, name PacketName, level uint64) (Partition, *repository.Withdraw, error) {
 	if err := name.check(); err != nil {
 		return nil, nil, err

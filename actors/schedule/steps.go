@@ -33,7 +33,7 @@ func Normalize(expression string) string {
 	return strings.Join(fields, " ")
 }
 
-// spansItsRange reports whether an item of a field is valid except for its large step.
+// spansItsRange reports whether the only fault in an item of a cron field is a step that is at least as large as the item's range.
 func spansItsRange(field int, item string) bool {
 	alone := []string{"*", "*", "*", "*", "*"}
 	alone[field] = item

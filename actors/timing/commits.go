@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// The maximum numbers of remembered entries, for a whole node and for one partition.
+// These constants limit how many entries' commit times are remembered, on a whole node and in one partition.
 const (
 	nodeCommits      = 1 << 16
 	partitionCommits = 1 << 13
 )
 
-// Committed holds the time of an entry's commit, and its packets' average duration from arrival to commit.
+// Committed records when an entry was committed, and how long its packets waited on average between their arrival and the commit.
 type Committed struct {
 	AtNs int64 // Unix time
 	Took time.Duration

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// SlowFrom is the minimum total time of a slow packet.
+	// SlowFrom is the total time from which a packet counts as slow.
 	SlowFrom = 100 * time.Millisecond
 	// RememberFor is how long a slow packet is listed.
 	RememberFor = 15 * time.Minute
@@ -19,7 +19,7 @@ const (
 	slowestKept = 10
 )
 
-// Attempt is a finished attempt at a packet, with the time of each stage.
+// Attempt describes a finished attempt to process a packet. It includes the duration of each stage.
 type Attempt struct {
 	Repo    string // stored name
 	Seq     repository.Seq
@@ -35,17 +35,17 @@ type Attempt struct {
 // Total is the time from the packet's arrival to the end of the attempt.
 func (a *Attempt) Total() time.Duration { return a.Commit + a.Wait + a.Process + a.Settle }
 
-// Slowest holds one group's slowest attempts, each for the duration RememberFor. It keeps at most one attempt per repository,
-// so that a repository with a backlog does not hide the others. The zero value is empty. It is safe for concurrent use.
+// Slowest holds one group's slowest attempts, and forgets each attempt after RememberFor. It keeps at most one attempt per
+// repository, so that a repository with a backlog does not hide the others. The zero value is empty. It is safe for concurrent use.
 type Slowest struct {
-	// bar is the minimum total time that an attempt needs to enter the full list. It is valid until barUntilNs.
+	// Once the list is full, an attempt is added only if its total time reaches bar. This threshold is valid until barUntilNs.
 	bar, barUntilNs atomic.Int64
 
 	mu   sync.Mutex
 	list []Attempt // slowest first
 }
 
-// Wants reports whether an attempt that ends now may enter the list. It takes no lock.
+// Wants reports whether an attempt with the given total time is slow enough to be added to the list now. It takes no lock.
 func (s *Slowest) Wants(total time.Duration, now time.Time) bool {
 	return total >= SlowFrom && (int64(total) >= s.bar.Load() || now.UnixNano() >= s.barUntilNs.Load())
 }

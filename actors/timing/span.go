@@ -16,13 +16,13 @@ import (
 type Tracer interface {
 	// Follow returns p's trace attributes if p has the traceparent of a sampled trace. Otherwise it returns nil.
 	Follow(p *wire.Packet) *Packet
-	// Begin starts a trace for a packet without a traceparent, or returns nil. The caller must store the new
-	// traceparent with the packet.
+	// Begin is called for a packet that has no traceparent. It either starts a new trace or returns nil. The caller must
+	// store the new traceparent with the packet.
 	Begin(p *wire.Packet) *Packet
 	Record(s *Span)
 }
 
-// Packet holds the attributes of a traced packet that its spans report.
+// Packet holds a traced packet's attributes, which are reported in the packet's spans.
 type Packet struct {
 	Traceparent string
 	// Begun is true if Traceparent names the packet's commit span, which is then the root of its trace.

@@ -170,10 +170,10 @@ func checkCompatible(here, there helloResponse) error {
 	return nil
 }
 
-// KeepJoiningFrom joins other nodes in the background whenever this node is the only member. Before
-// each attempt it calls source for the addresses, for example those of the nodes now running on this
-// machine, and resolves their names. source runs on a goroutine of this package and must return when
-// its context ends. An empty list skips the attempt. A later call replaces the source.
+// KeepJoiningFrom tries to join other nodes in the background whenever this node is the only member. Before each
+// attempt, it gets the addresses from the given function and resolves their names. The function might, for example, list
+// the nodes that run on this machine. It is called on a goroutine of this package, and must return when its context
+// ends. If it returns no address, the attempt is skipped. A later call of KeepJoiningFrom replaces the function.
 func (g *Gossip) KeepJoiningFrom(source func(context.Context) []string) {
 	g.seeds.Store(&source)
 	cadence.Wake(g.joinNow)

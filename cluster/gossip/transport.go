@@ -267,7 +267,7 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 // while memberlist runs. The protocol ignores duplicates.
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if n, err := identity.ParseNodeID(a.Name); err == nil && t.isFar != nil && t.isFar(n) {
-		_, _ = t.listener.WriteToAddress(b, a) // the second write returns any error
+		_, _ = t.listener.WriteToAddress(b, a) // ignore the error, because the second write would report it too
 	}
 	return t.listener.WriteToAddress(b, a)
 }

@@ -101,7 +101,7 @@ func (p *zonedPort) dial(ctx context.Context, _, address string) (net.Conn, erro
 	})
 }
 
-// countedConn counts the bytes of both directions.
+// countedConn counts the bytes that it reads and writes.
 type countedConn struct {
 	net.Conn
 	bytes *atomic.Int64

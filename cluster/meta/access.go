@@ -23,7 +23,7 @@ type AccessRecord struct {
 	Data   []byte
 }
 
-// Access holds all access records of the cluster. A change of UsedMs does not raise its revision.
+// Access holds all access records of the cluster. The catalog's revision stays the same if only a record's UsedMs changes.
 type Access = Catalog[*AccessRecord]
 
 func (r *AccessRecord) storedName() string { return r.Name }

@@ -50,9 +50,8 @@ type ApplyContext struct {
 // producers.
 const unknownProducers = ""
 
-// Apply computes the effect of c on v. epoch returns the current epoch of a producer name, or 0 if
-// the name has none. Apply is deterministic and does not change v. It returns an error only if
-// a read fails.
+// Apply computes the effect of the command c on the view v. The callback must return a producer's current epoch, or 0
+// if the producer has no epoch. Apply is deterministic and does not change v. It returns an error only if a read fails.
 func Apply(v *View, c Command, at ApplyContext, epoch func(name string) (uint64, error)) (ApplyEffects, error) {
 	if err := c.validate(); err != nil {
 		return refused(v, err), nil
@@ -65,8 +64,7 @@ func Apply(v *View, c Command, at ApplyContext, epoch func(name string) (uint64,
 	return out, out.readErr
 }
 
-// readFailed returns the effects of a command that could not read the state. Unlike a refusal, this error stops
-// the replica.
+// readFailed returns the effects of a command that could not read the state. This error stops the replica, whereas a refusal does not.
 func readFailed(err error) ApplyEffects { return ApplyEffects{readErr: err} }
 
 func refused(v *View, err error) ApplyEffects { return ApplyEffects{View: v, Result: Result{Err: err}} }

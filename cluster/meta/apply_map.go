@@ -8,8 +8,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// apply sets the desired replicas of the listed groups. A group whose desired replicas do not
-// change keeps its version.
+// apply sets the desired replicas of the listed groups. If a group's desired replicas stay the same, its version stays the same too.
 func (c *SetMap) apply(v *View, at ApplyContext) ApplyEffects {
 	if c.Generation != v.Cluster.Generation {
 		return refused(v, fmt.Errorf("%w: it is of generation %d, not %d", ErrStale, v.Cluster.Generation, c.Generation))

@@ -12,7 +12,7 @@ import (
 // AuditRange selects the records whose numbers are in [From, Last].
 type AuditRange struct {
 	From, Last AuditSeq
-	// Namespace selects the records of one namespace, unless All is set.
+	// If All is false, only the records of this namespace are selected.
 	Namespace namespace.ID
 	All       bool
 }
@@ -20,11 +20,11 @@ type AuditRange struct {
 // maxAuditWindow limits how many record numbers a backward scan keeps in memory.
 const maxAuditWindow = 2048
 
-// ScanAuditBackward visits records, newest first, until visit returns false. Its cost does not depend on the records
-// of other namespaces.
+// ScanAuditBackward passes the selected records to the callback, newest first, until the callback returns false. The
+// records of other namespaces do not slow the scan down.
 //
-// The state can only be scanned forward. So this collects the numbers in a window, visits them in reverse, and moves
-// the window back. The window grows after each move, and shrinks if it has too many records.
+// The state can only be scanned forward. So the method collects the record numbers within a window, visits them in
+// reverse, and moves the window back. The window grows after each move, and shrinks if it has too many records.
 func (s *Store) ScanAuditBackward(r AuditRange, visit func(AuditSeq, AuditRecord) bool) error {
 	u, err := readAuditUsage(s.state, tablePrefix(tableAuditUsage))
 	if err != nil || u.bytes == 0 {
@@ -49,8 +49,7 @@ func (s *Store) ScanAuditBackward(r AuditRange, visit func(AuditSeq, AuditRecord
 	return nil
 }
 
-// numbers returns the numbers of the records in [from, end), in order. It stops early once there are more than
-// maxAuditWindow.
+// numbers returns the numbers of the records in [from, end), in order. It stops as soon as it has found more than maxAuditWindow records.
 func (r AuditRange) numbers(state storage.Reader, from, end AuditSeq) (seqs []AuditSeq, err error) {
 	collect := func(k, _ []byte) bool {
 		seqs = append(seqs, AuditSeq(binary.BigEndian.Uint64(k[len(k)-8:])))

@@ -154,10 +154,10 @@ func (c *Calls) DropGroup(ctx context.Context, id uint32) error {
 // it.
 const localApplyTimeout = time.Second
 
-// call executes cmd. The string argument, unless empty, is the prefix for errors.
+// call executes cmd. If the string argument is not empty, it is used as a prefix for errors.
 //
-// If a predicate is given, call then waits until it is true for this node's view. A leader on another node
-// applies a change first, but the caller's next request to this node must see the change.
+// If a predicate is given, the method then waits until the predicate is true for this node's view. The wait is needed because
+// this node may apply the change later than the leader, and the caller's next request to this node must see the change.
 func (c *Calls) call(ctx context.Context, what string, cmd Command, shown func(*View, *Result) bool) (Result, error) {
 	r, err := c.execute(ctx, cmd)
 	switch {

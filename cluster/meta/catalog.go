@@ -27,7 +27,7 @@ type catalogRecord interface {
 	revisionTable() byte
 }
 
-// revisionGap is added to the revision in a recovery, so that revisions and ids assigned after the copy of meta was made are not reused.
+// A recovery adds revisionGap to the revision. This avoids reusing revisions and ids that were assigned after the recovered copy of meta was made.
 const revisionGap = 1 << 32
 
 // Named returns the record with a stored name, or nil.

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// The delay between attempts doubles from minRetryDelay to maxRetryDelay. The first delay is short, because the
-// leader may be unknown only until an election ends.
+// The delay between attempts doubles from minRetryDelay to maxRetryDelay. The first delay is short, because an attempt
+// may have failed only due to an election, which ends soon.
 const (
 	minRetryDelay = 20 * time.Millisecond
 	maxRetryDelay = 500 * time.Millisecond

@@ -51,11 +51,10 @@ const (
 	// FeatureCorrected makes partitions follow the corrected rules of Apply (actors/repository,
 	// LevelCorrected).
 	FeatureCorrected = 5
-	// FeatureUncharged makes partitions accept retries and returns without a charged attempt
-	// (actors/repository, LevelUncharged).
+	// FeatureUncharged allows a packet to be retried or returned without counting an attempt (actors/repository, LevelUncharged).
 	FeatureUncharged = 6
-	// FeatureWorkerRecords makes partitions record the worker of each lease and failure (actors/repository,
-	// LevelWorkerRecords).
+	// FeatureWorkerRecords is the level from which partitions store which worker holds each lease, and which worker had
+	// each failure (actors/repository, LevelWorkerRecords).
 	FeatureWorkerRecords = 7
 	// FeatureManaged is required by namespaces, group filters, pauses, seeks, purges, cancellations and
 	// schedules (actors/repository, LevelManaged).
@@ -65,8 +64,8 @@ const (
 	// FeatureInstantMarks makes a seek or a purge appear complete at once (actors/repository, LevelInstantMarks). No
 	// request requires this level.
 	FeatureInstantMarks = 10
-	// FeatureCostly is required by superseding, exact limits, holds, live output, next packets, unordered
-	// packets and a cancel in one group (actors/repository, LevelCostly).
+	// FeatureCostly is the level that these features require: superseding, exact limits, holds, live output, next packets,
+	// unordered packets, and cancelling a packet in one group (actors/repository, LevelCostly).
 	FeatureCostly = 11
 	// FeaturePacked lets leaders compress packets and grow open leases (actors/repository, LevelPacked). No request requires this level.
 	FeaturePacked = 12

@@ -31,7 +31,7 @@ func tableEnd(table byte) []byte { return tablePrefix(table + 1) }
 // Record is a key and its value in the state. A nil Value deletes the key.
 type Record struct{ Key, Value []byte }
 
-// numberRecord is a record whose value is one number.
+// numberRecord returns a record whose value is the number n.
 func numberRecord(key []byte, n uint64) Record {
 	return Record{key, binary.BigEndian.AppendUint64([]byte{version1}, n)}
 }

@@ -72,7 +72,7 @@ func (s *Store) AppliedIn(r storage.Reader) (uint64, []byte, error) {
 
 // ApplyConf implements cluster.StateMachine.
 func (s *Store) ApplyConf(e storage.Entry, conf []byte) error {
-	return s.commit(e.Index, []Record{{tablePrefix(tableConf), append([]byte{}, conf...)}}) // the value must not be nil, which deletes the record
+	return s.commit(e.Index, []Record{{tablePrefix(tableConf), append([]byte{}, conf...)}}) // never pass nil, because a nil value deletes the record
 }
 
 // commit stores an entry's records and the new applied index.

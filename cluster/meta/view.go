@@ -93,8 +93,7 @@ func (v *View) NodesIn(states ...NodeState) []Node {
 // Members returns the nodes that have not been removed.
 func (v *View) Members() []Node { return v.NodesIn(NodeJoining, NodeActive, NodeDraining) }
 
-// RaftGroupReplicas returns all replicas of group g that meta still knows, in the
-// order of their ids, whatever their state. The slice is shared.
+// RaftGroupReplicas returns all replicas of group g that meta still knows, in any state. They are sorted by id. The caller must not modify the slice.
 func (v *View) RaftGroupReplicas(g storage.RaftGroupID) []Replica {
 	from, _ := v.findReplica(g, 0)
 	to, _ := v.findReplica(g+1, 0)
@@ -195,7 +194,7 @@ func compareReplicas(a, b Replica) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ID, b.ID))
 }
 
-// findSorted returns the element of a sorted list that has the key.
+// findSorted searches a sorted list, and returns the element that has the given key.
 func findSorted[T, K any](list []T, key K, compare func(T, K) int) (x T, ok bool) {
 	if i, ok := slices.BinarySearchFunc(list, key, compare); ok {
 		return list[i], true
@@ -216,7 +215,7 @@ func filter[T any](list []T, keep func(*T) bool) (out []T) {
 // RaftGroupOf returns the raft group of partition p.
 func RaftGroupOf(p uint16) storage.RaftGroupID { return storage.RaftGroupID(p) + 1 }
 
-// RaftGroupName returns the name of a raft group in messages.
+// RaftGroupName returns the name that messages use for a raft group.
 func RaftGroupName(g storage.RaftGroupID) string {
 	if g == MetaGroup {
 		return "meta"

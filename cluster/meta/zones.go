@@ -16,7 +16,7 @@ const ZonesAccessName = ClusterAccessPrefix + "setting zones"
 type ZoneSettings struct {
 	// Preferred lists the preferred zones, best first.
 	Preferred []string
-	// Drained zones lead only the groups that no other zone can lead, even if they are preferred.
+	// Drained lists the drained zones. Such a zone leads a group only if no other zone can, even if the zone is also preferred.
 	Drained []string
 }
 
@@ -59,8 +59,8 @@ func (z ZoneSettings) encode() []byte {
 	return b
 }
 
-// Zones returns the zones' settings, in new slices. An unreadable record is treated as missing. Bytes after the
-// lists are ignored, so that a later build can add to the record.
+// Zones returns a copy of the zone settings. An unreadable record is treated as missing. Bytes after the lists are
+// ignored, so that a later build can add to the record.
 func (v *View) Zones() (z ZoneSettings) {
 	r := v.Access.Named(ZonesAccessName)
 	if r == nil {
@@ -78,7 +78,7 @@ func (v *View) Zones() (z ZoneSettings) {
 	return z
 }
 
-// PutZones returns the command that replaces the zones' settings of v with z.
+// PutZones returns a command that replaces the view's zone settings with z.
 func (v *View) PutZones(z ZoneSettings) PutAccess {
 	p := PutAccess{Name: ZonesAccessName, Data: z.encode()}
 	if r := v.Access.Named(ZonesAccessName); r != nil {
@@ -87,8 +87,8 @@ func (v *View) PutZones(z ZoneSettings) PutAccess {
 	return p
 }
 
-// ChangeZones applies the edit function to the zone settings and stores the result. After a concurrent change it
-// retries with the new settings. It returns ErrInvalid for invalid settings, and ErrFeature below FeatureKeys.
+// ChangeZones applies the edit function to the zone settings and stores the result. After a concurrent change it retries with
+// the new settings. It returns ErrInvalid if the settings are invalid, and ErrFeature if the feature level is below FeatureKeys.
 func (c *Calls) ChangeZones(ctx context.Context, edit func(*ZoneSettings)) error {
 	for {
 		v := c.store.View()
@@ -108,8 +108,8 @@ func (c *Calls) ChangeZones(ctx context.Context, edit func(*ZoneSettings)) error
 	}
 }
 
-// CriticalZone returns a zone whose loss would leave a group without a majority, given the zone of each
-// voter. ok is false if the group survives the loss of any one zone.
+// CriticalZone takes the zone of each voter of a group. It returns a zone whose loss would leave the group without a
+// majority. ok is false if the group survives the loss of any one zone.
 func CriticalZone(zones []string) (zone string, ok bool) {
 	voters := map[string]int{}
 	for _, z := range zones {

@@ -30,8 +30,8 @@ type Contact struct {
 	SinceHeard, RoundTrip time.Duration
 }
 
-// Observe records the contacts with all other nodes, and returns the value for Input.Unsteady. Call it a few
-// times a second, with the time of Input.Now. It forgets the nodes that are not listed.
+// Observe records the contacts with all other nodes, and returns the value for Input.Unsteady. Call it a few times a
+// second, and use the same clock as for Input.Now. It forgets the nodes that are not listed.
 func (l *Lapses) Observe(contacts []Contact, now time.Duration) (unsteady []identity.NodeID) {
 	nodes := make(map[identity.NodeID]nodeLapses, len(contacts))
 	for _, c := range contacts {

@@ -54,8 +54,8 @@ type Input struct {
 	// Avoid lists the nodes that should not lead, for example because their clock is skewed or they
 	// are about to stop. It may include this node. Draining nodes need not be listed.
 	Avoid []identity.NodeID
-	// Unsteady lists the nodes that were recently unreachable (see Lapses). A leader transfers to such a node only if
-	// its own node should not lead or its own zone is drained. The list is ignored without zone settings.
+	// Unsteady lists the nodes that were recently unreachable (see Lapses). The leadership moves to such a node only if the
+	// current leader's node should not lead or is in a drained zone. The list is ignored if no zone is preferred or drained.
 	Unsteady []identity.NodeID
 	// Now is the time since an arbitrary fixed moment.
 	Now time.Duration

@@ -165,8 +165,8 @@ func (g *groupPlanner) planLeader() (Step, bool) {
 	return s, ok
 }
 
-// planPreferredLeader transfers the leadership to the preferred leader. If this node may keep leading, it finishes
-// sending its snapshot first, because the next leader would have to restart the snapshot.
+// planPreferredLeader transfers the leadership to the preferred leader. If this node is sending a snapshot and may keep
+// leading, the transfer waits, because the next leader would have to restart the snapshot.
 func (g *groupPlanner) planPreferredLeader() (Step, bool) {
 	i := slices.IndexFunc(g.desired, func(r meta.Replica) bool { return r.Leader })
 	if i < 0 {
@@ -196,9 +196,9 @@ func (g *groupPlanner) waitsForSnapshot() bool {
 	return i >= 0
 }
 
-// planTransferToBest transfers the leadership to one of the given voters that is ready. Within the
-// best zone it picks the preferred leader, or else the voter with the longest log. A voter that is
-// still catching up comes last. It skips avoided nodes unless anyNode is true.
+// planTransferToBest transfers the leadership to the best ready voter in the given list. Within the best zone it picks
+// the preferred leader, or else the voter that has the longest log. A voter that is still catching up is the last
+// choice. Voters on avoided nodes are considered only if anyNode is true.
 func (g *groupPlanner) planTransferToBest(to []storage.ReplicaID, anyNode bool) (Step, bool) {
 	var able []storage.ReplicaID
 	for _, id := range to {

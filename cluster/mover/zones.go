@@ -22,8 +22,8 @@ func (g *groupPlanner) unsteady(id storage.ReplicaID) bool {
 	return !g.zones.IsZero() && id != g.in.Self && slices.Contains(g.in.Unsteady, g.nodeOf(id).ID)
 }
 
-// byZone orders replicas by their suitability as leader, best first. The criteria, in order, are: the zone is
-// not drained, the node is steady, the zone's rank. Without zone settings all replicas are equal.
+// byZone orders replicas by their suitability as leader, best first. It first prefers zones that are not drained, then
+// steady nodes, and then zones that have a better rank. If there are no zone settings, all replicas are equal.
 func (g *groupPlanner) byZone(a, b storage.ReplicaID) int {
 	x, y := g.nodeOf(a).Zone, g.nodeOf(b).Zone
 	return cmp.Or(

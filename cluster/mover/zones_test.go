@@ -19,7 +19,7 @@ func setZones(in *Input, z meta.ZoneSettings) {
 	in.View.Access.List = []*meta.AccessRecord{{Name: p.Name, Data: p.Data}}
 }
 
-// Replica 1 in zone c leads. The placement map prefers replica 2 in zone a as leader. Replica 3 is in zone b.
+// The leader is replica 1, in zone "c". The placement map prefers replica 2, in zone "a". Replica 3 is in zone "b".
 func TestLeadershipGoesToTheBestZone(t *testing.T) {
 	a, b := []identity.NodeID{{2}}, []identity.NodeID{{3}}
 	both, drainC := slices.Concat(a, b), meta.ZoneSettings{Preferred: []string{"a", "b"}, Drained: []string{"c"}}
@@ -38,7 +38,7 @@ func TestLeadershipGoesToTheBestZone(t *testing.T) {
 		"b is catching up":       {func(in *Input) { in.Avoid, in.Progress[1].CatchingUp = a, true }, "none 0", "transfer 3"},
 		"no settings, no wait":   {func(in *Input) { in.Unsteady, in.View.Access.List = a, nil }, "transfer 2", "transfer 2"},
 		"no settings, a is lost": {func(in *Input) { in.Avoid, in.View.Access.List = a, nil }, "none 0", "transfer 3"},
-		// Plan must not transfer to zone a, because a node with an older build would follow the map and transfer the leadership back.
+		// Plan must not transfer to zone "a", because a node with an older build would follow the map and transfer the leadership back.
 		"an older build's map": {func(in *Input) { in.View.Replicas[0].Leader, in.View.Replicas[1].Leader = true, false }, "none 0", "transfer 2"},
 	} {
 		for want, step := range map[*string]func(*Mover, Input) Step{&c.plan: (*Mover).Plan, &c.leave: (*Mover).Leave} {

@@ -7,10 +7,9 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// assignLeaders chooses the preferred leader of each group. If a single leader is requested and one
-// node can lead every group, that node gets them all. Otherwise the leaderships are spread so that
-// the counts of the candidates differ by at most one, where possible. Current leaders are kept
-// where possible. A moving group counts towards the balance, and is changed only for a better zone.
+// assignLeaders chooses the preferred leader of each group. If a single leader is requested and one node can lead every group, that node leads
+// them all. Otherwise the leaderships are spread, so that the candidates' numbers of leaderships differ by at most one where possible. Current
+// leaders are kept where possible. A moving group counts towards the balance, but its leader changes only if a candidate is in a better zone.
 func (p *planner) assignLeaders(targets []groupTarget) {
 	b := leaderBalancer{leaderCount: map[*memberNode]int{}}
 	for i := range targets {
@@ -73,7 +72,7 @@ func (l *groupLeadership) writeToTarget() {
 type leaderBalancer struct {
 	groups      []groupLeadership
 	leaderCount map[*memberNode]int
-	// shiftable lists, for each node, the groups in which the node is one of several candidates, in group order.
+	// shiftable lists, for each node, the groups that either this node or another node could lead. Each list is sorted by group.
 	shiftable map[*memberNode][]*groupLeadership
 }
 
@@ -111,7 +110,7 @@ func (b *leaderBalancer) spread(nodes []*memberNode) {
 	}
 	for again := true; again; {
 		again = false
-		fewest := len(b.groups) // the lowest leader count of any node; shifts in this round never lower it
+		fewest := len(b.groups) // the fewest leaderships that any node has; no shift in this round lowers this minimum
 		for n := range b.shiftable {
 			fewest = min(fewest, b.leaderCount[n])
 		}

@@ -100,8 +100,8 @@ func (p *planner) keepInPlace(g storage.RaftGroupID, current []meta.Replica) []a
 	return out
 }
 
-// pickNodes returns the best n eligible nodes for a group. It spreads them over the zones, and then
-// prefers nodes within their capacity, then the highest rendezvous score.
+// pickNodes returns the best n eligible nodes for a group. Its first goal is to spread the nodes over the zones. Next
+// it prefers nodes that are within their capacity. The highest rendezvous score decides among the rest.
 func (p *planner) pickNodes(g storage.RaftGroupID, n int) []*memberNode {
 	for _, x := range p.eligibleNodes {
 		x.score = rendezvousScore(x, g)

@@ -76,7 +76,7 @@ func (w *testCluster) measure(what string) (s settling) {
 	return s
 }
 
-// settleMoving is like settle, but only for the moving groups. Lost nodes do not confirm the deletion of their replicas.
+// settleMoving is like settle, but handles only the groups that are moving. Lost nodes do not confirm the deletion of their replicas.
 func (w *testCluster) settleMoving() {
 	w.term++
 	for _, p := range w.view.Placements {

@@ -11,8 +11,8 @@ import (
 
 // zoneOfNodes is the planner's state for one zone. The zone's nodes share it.
 type zoneOfNodes struct {
-	// rank is the zone's meta.ZoneSettings.Rank. preference is the rank if drains are ignored, because a drained
-	// zone keeps its replicas.
+	// rank is the result of meta.ZoneSettings.Rank. preference is the rank that the zone would have if it were not drained.
+	// Replicas are placed by preference, because a drained zone keeps its replicas.
 	rank, preference int
 	// active counts the zone's active nodes, including lost nodes. eligible counts the nodes that may get replicas.
 	active, eligible int
@@ -40,8 +40,8 @@ func choose(nodes []*memberNode, n int, compare func(a, b *memberNode) int) (cho
 	return chosen
 }
 
-// byZoneShare orders nodes so that the zones with the fewest chosen nodes are first. Zone preference applies only
-// between zones without a chosen node. So a changed preference moves no replica if every zone already has a replica.
+// byZoneShare sorts a node first if fewer nodes have been chosen from its zone. The zones' preference matters only between
+// zones from which no node has been chosen. So a change of preference moves no replica if every zone already has a replica.
 func byZoneShare(a, b *memberNode) int {
 	if a.zone.chosen+b.zone.chosen == 0 {
 		return cmp.Compare(a.zone.preference, b.zone.preference)
@@ -49,8 +49,8 @@ func byZoneShare(a, b *memberNode) int {
 	return cmp.Compare(a.zone.chosen, b.zone.chosen)
 }
 
-// leadingOverload returns how far n would exceed an even share if it got a partition's first replica in a preferred zone.
-// Such replicas are spread evenly over the zone's nodes, because they may have to lead. ok is false for any other replica.
+// leadingOverload returns by how many replicas node n would exceed an even share if it got one more. It counts only a partition's first replica
+// in a preferred zone. Such replicas are spread evenly over the zone's nodes, because they may have to lead. ok is false for any other replica.
 func (p *planner) leadingOverload(n *memberNode) (overload int, ok bool) {
 	if n.zone.chosen > 0 || n.zone.preference == len(p.settings.Preferred) {
 		return 0, false
@@ -59,7 +59,7 @@ func (p *planner) leadingOverload(n *memberNode) (overload int, ok bool) {
 	return max(0, n.firstCount+1-share), true
 }
 
-// bySoleVoterZone orders the nodes for a group's only voter, which is also its leader.
+// bySoleVoterZone compares two nodes as hosts for a group's only voter. The zone's rank matters, because that voter is also the leader.
 func (p *planner) bySoleVoterZone(a, b *memberNode, votes func(*memberNode) bool) int {
 	if p.settings.IsZero() {
 		return 0
@@ -68,9 +68,8 @@ func (p *planner) bySoleVoterZone(a, b *memberNode, votes func(*memberNode) bool
 	return cmp.Or(enum.CompareBool(able(b), able(a)), cmp.Compare(a.zone.rank, b.zone.rank))
 }
 
-// metaVoterCount returns the number of voters that meta should have. With zones of 3, 1 and 1 nodes,
-// three voters survive the loss of the first zone, but five do not. In such a case meta gets three
-// voters, if the partitions have three too.
+// metaVoterCount returns the number of voters that meta should have. If the zones have 3, 1 and 1 nodes, three voters survive the loss
+// of the first zone, but five voters do not. In such a case meta gets three voters, provided that the partitions have three voters too.
 func (p *planner) metaVoterCount() int {
 	zones, seats := 0, 0
 	for _, z := range p.zones {
@@ -113,7 +112,7 @@ func (p *planner) survivalWarning(t *groupTarget) string {
 	}
 }
 
-// bestZonesOnly keeps only the nodes with the best zone rank in the list.
+// bestZonesOnly returns those of the given nodes whose zones have the best rank.
 func bestZonesOnly(nodes []*memberNode) []*memberNode {
 	if len(nodes) == 0 {
 		return nil
@@ -122,7 +121,7 @@ func bestZonesOnly(nodes []*memberNode) []*memberNode {
 	return slices.DeleteFunc(nodes, func(n *memberNode) bool { return n.zone.rank != best })
 }
 
-// describeSettings returns the zones' settings for the operations log, or "".
+// describeSettings describes the zone settings for the operations log. It returns "" if there are no settings.
 func (p *planner) describeSettings() (text string) {
 	if len(p.settings.Preferred) > 0 {
 		text = fmt.Sprintf(", preferring the zones %q", p.settings.Preferred)

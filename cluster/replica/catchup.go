@@ -53,7 +53,7 @@ type catchUp struct {
 	unacked []sentMessage
 	// credit is how many bytes may be sent without pacing, because the log has grown.
 	credit int64
-	// far is set if the replica was far at the last fetch.
+	// far is true if the replica counted as far (see Config.Window) at the last fetch.
 	far bool
 }
 

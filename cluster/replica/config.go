@@ -12,8 +12,8 @@ import (
 
 // LogReader reads the written part of the raft logs. *raftlog.Log implements it.
 //
-// Entries returns entries in [lo, hi): at least one, and more only within maxBytes. It returns
-// storage.ErrCompacted if lo was truncated. The caller owns the result and its data.
+// Entries returns entries in [lo, hi). It returns at least one entry, and further entries as long as the total fits
+// into maxBytes. It returns storage.ErrCompacted if lo was truncated. The caller owns the result and its data.
 type LogReader interface {
 	Entries(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error)
 	Term(g storage.RaftGroupID, index uint64) (uint64, error)
@@ -67,15 +67,15 @@ type Config struct {
 	// MaxInflightMessages limits the unacknowledged append messages to one peer. Their size is limited to
 	// inflightFullMessages × MaxMessageBytes.
 	MaxInflightMessages int
-	// Window returns the extra bytes that may be unacknowledged in a replica's catch-up, beyond the limit for a local
-	// network. The result is positive only for a far replica, and 0 otherwise. If Window is nil, no replica is far.
+	// Window returns how many more bytes may be unacknowledged during a replica's catch-up than on a local network. The
+	// result is positive for a far replica, and 0 for any other replica. If Window is nil, no replica is far.
 	Window func(storage.ReplicaID) int64
 	// DelayCommits delays an append that carries only a new commit index until the next tick, and
 	// drops it if entries are sent to the same peer first. Use it if nothing waits for followers to
 	// apply.
 	DelayCommits bool
 
-	// Logger receives raft's log lines. nil means raft's default, which writes to stderr.
+	// Logger receives raft's log lines. If it is nil, raft uses its default logger, which writes to stderr.
 	Logger raft.Logger
 }
 

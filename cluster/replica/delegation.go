@@ -8,21 +8,20 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Delegation is a leader's request to a follower (the delegate) to send a snapshot instead of the leader.
+// Delegation is a leader's request that a follower (the delegate) send a snapshot on the leader's behalf.
 //
-// The request is sent as the header of a snapshot without data. Raft never sends its message type, and
-// earlier builds refuse that type in a snapshot header. The delegate's snapshot names the leader in
-// From, and the delegate in Vote, which raft does not use in a snapshot. Earlier builds refuse such a
-// snapshot too, because it does not arrive from the leader's node.
+// The request is sent as the header of a snapshot that has no data. It uses a message type that raft never sends, and that earlier builds
+// refuse in a snapshot header. In the delegate's snapshot, the field From holds the leader's id. The field Vote, which raft does not use
+// in a snapshot, holds the delegate's id. Earlier builds refuse such a snapshot too, because it does not arrive from the leader's node.
 type Delegation struct {
 	Leader, Delegate, Receiver storage.ReplicaID
 	// Term is the leader's term. Index is the oldest applied index that the snapshot may have.
 	Term, Index uint64
-	// Within limits the round trip from the delegate to the receiver: a delegate that is further away declines. 0 means no limit.
+	// If Within is not 0, the delegate declines the request when its round trip to the receiver is longer than this duration.
 	Within time.Duration
 }
 
-// Message returns the request for the delegate.
+// Message encodes the request as a raft message, which the leader sends to the delegate.
 func (d Delegation) Message() *pb.Message {
 	return &pb.Message{
 		Type: pb.MsgSnapStatus.Enum(), From: new(uint64(d.Leader)), To: new(uint64(d.Delegate)), Vote: new(uint64(d.Receiver)),

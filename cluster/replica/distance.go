@@ -19,7 +19,7 @@ import (
 //   - A leader or candidate passes ElectionTicks in each extended timeout. That slows the quorum check,
 //     the limit of a transfer and the next campaign. A leader still sends heartbeats every HeartbeatTicks.
 
-// SetRoundTrip sets the round trip to the farthest other voter. tick is the interval between ticks.
+// SetRoundTrip sets the round-trip time to the farthest other voter. The second argument is the interval between two ticks.
 func (r *Replica) SetRoundTrip(roundTrip, tick time.Duration) {
 	r.extraTicks = uint64((distance.Allow(0, roundTrip) + tick/2) / tick)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// farGroup is three voters whose messages take two ticks of 50 ms. Their election timeout is 26 ticks.
+// farGroup is a group of three voters. Each message takes two ticks of 50 ms to arrive. The election timeout is 26 ticks.
 type farGroup struct {
 	*scriptRunner
 	sent [2][]*pb.Message // the messages sent in the last two ticks

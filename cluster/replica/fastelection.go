@@ -6,8 +6,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// fastElection is the state of a voter that knows that its leader is gone, and campaigns
-// without waiting for raft's election timeout.
+// fastElection is the state of a voter after it has learned that its leader is gone. The voter then campaigns without waiting for raft's election timeout.
 type fastElection struct {
 	formerLeader uint64
 	exited       bool   // true if the former leader has exited, false if it is only silent
@@ -35,7 +34,7 @@ func (r *Replica) ReportExit(id storage.ReplicaID) {
 	}
 }
 
-// startFastElection makes raft forget the given leader. It returns nil if this replica has no vote, and so does not campaign.
+// startFastElection makes raft forget the given leader, and starts a fast election. It returns nil if this replica is not a voter.
 func (r *Replica) startFastElection(id storage.ReplicaID) *fastElection {
 	_ = r.rn.ForgetLeader() // fails only with lease-based reads, which are off
 	left := slices.DeleteFunc(slices.Clone(r.conf.Voters), func(v storage.ReplicaID) bool { return v == id })
@@ -57,8 +56,7 @@ func (r *Replica) startFastElection(id storage.ReplicaID) *fastElection {
 // lateMessageTicks is how long messages that the ended leader had already sent may still arrive.
 const lateMessageTicks = 2
 
-// tickFastElection campaigns on this replica's turns, until there is a leader or about two
-// rounds have passed.
+// tickFastElection starts a campaign whenever it is this replica's turn. It stops once there is a leader, or after about two rounds.
 func (r *Replica) tickFastElection() {
 	h := r.fastElection
 	if h == nil {

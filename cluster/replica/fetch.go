@@ -21,7 +21,7 @@ type FetchJob struct {
 	// Paced means that no commit waits for the job, so the caller should let other disk work go
 	// first. A job without Paced must not wait behind one with it.
 	Paced bool
-	// Far means that the receiving replica has a long round trip or a narrow link; see Config.Window.
+	// Far is true if the receiving replica has a long round trip or a narrow link; see Config.Window.
 	Far bool
 }
 

@@ -68,8 +68,8 @@ type Replica struct {
 
 	// heldAtStart is set until EndStartupHold; see Config.HoldAtStart.
 	heldAtStart bool
-	// termUntrusted is set from a restart until the replica hears from a leader or raises its term. A sole voter
-	// raises its term at termJumpTick. See maybeJumpTerm.
+	// termUntrusted is true after a restart, until the replica hears from a leader or raises its term. A sole voter raises
+	// its term at termJumpTick. See maybeJumpTerm.
 	termUntrusted bool
 	termJumpTick  uint64
 	// acked records what the other replicas have acknowledged. ackedShared is an immutable copy for

@@ -49,8 +49,8 @@ type Progress struct {
 	// CatchingUp is set if the replica is being sent entries from disk, or has many committed
 	// entries left to apply. If it became the leader now, proposals would wait.
 	CatchingUp bool
-	// KeepsUp is set if the replica is far, and has reached the commit index recorded 0.5 to 1 election timeouts ago.
-	// A far replica's lag in entries is a poor measure, because a whole round trip's entries are always in flight.
+	// KeepsUp is true if the replica is far and has all entries that were committed a short time ago (0.5 to 1 election timeouts). The
+	// lag of a far replica is measured in time and not in entries, because the entries of a whole round trip are always in flight.
 	KeepsUp bool
 }
 
@@ -105,7 +105,7 @@ func (r *Replica) Successor() (id storage.ReplicaID) {
 	return id
 }
 
-// progressOf returns raft's progress of one replica.
+// progressOf returns the replication progress that raft tracks for the given replica.
 func (r *Replica) progressOf(of storage.ReplicaID) (found tracker.Progress) {
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id == uint64(of) {

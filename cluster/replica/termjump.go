@@ -27,8 +27,8 @@ const termJump = 1 << 20
 // maybeJumpTerm raises the term of a restarted replica before it takes part in an election, unless
 // it has heard from a leader. m is the message being stepped, or nil on a tick.
 //
-// Only a sole voter raises its term after a timeout. Any other replica may be far from a healthy leader or cut
-// off from it, and would depose it with the higher term.
+// Only a sole voter raises its term after a timeout. Any other replica may have a healthy leader that is only far away
+// or unreachable, and a higher term would force that leader to step down.
 func (r *Replica) maybeJumpTerm(m *pb.Message) {
 	if !r.needsTermJump() {
 		return

@@ -34,7 +34,7 @@ func (p *peer) startAppends() (stop func()) {
 	return stop
 }
 
-// appendLoop keeps an append connection while the peer is far, until ctx ends.
+// appendLoop keeps an append connection open while the peer is far. It runs until ctx ends.
 func (p *peer) appendLoop(ctx context.Context) {
 	for ctx.Err() == nil && cadence.Receive(ctx, p.outbox.farWakeup) {
 		if !p.outbox.usesFarQueue() {
@@ -48,8 +48,8 @@ func (p *peer) appendLoop(ctx context.Context) {
 	}
 }
 
-// dialAppends tries to open an append connection until ctx ends. After a failure the appends use the raft
-// connection. Otherwise heartbeats would still arrive, and a leader that cannot commit would never be replaced.
+// dialAppends tries to open an append connection until ctx ends. After a failed attempt, the appends fall back to the raft
+// connection. Without this fallback only heartbeats would arrive, so a leader that cannot commit would never be replaced.
 func (p *peer) dialAppends(ctx context.Context) (net.Conn, error) {
 	defer p.farness.undialable.Store(false)
 	for pause := (cadence.Backoff{Min: p.t.cfg.BackoffMin, Max: p.t.cfg.BackoffMax}); ; {
@@ -76,7 +76,7 @@ type appendWriter struct {
 	p *peer
 }
 
-// sendAppends connects, and writes the far queue until the peer is near again or the connection fails.
+// sendAppends opens an append connection, and sends the messages of the far queue until the peer is near again or the connection fails.
 func (p *peer) sendAppends(ctx context.Context) error {
 	conn, err := p.dialAppends(ctx)
 	if err != nil {
@@ -177,8 +177,8 @@ func (w *appendWriter) nextFrame() (messages []queuedMessage) {
 	return messages
 }
 
-// readEntries loads the run's first entries from the log, and puts the rest of the run back into the far queue.
-// The leadership may have ended meanwhile, but an entry with the same index and term is the same entry.
+// readEntries loads the run's first entries from the log, and puts the rest of the run back into the far queue. The leadership
+// may have ended meanwhile, but that is harmless, because raft guarantees that entries with equal index and term are identical.
 func (w *appendWriter) readEntries(run *appendRun) error {
 	entries, err := w.p.t.cfg.Entries(run.group, run.m.GetIndex()+1, run.last+1, appendFrameBytes)
 	if err != nil {

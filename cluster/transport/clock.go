@@ -14,10 +14,10 @@ const clockSamples = 8
 const clockJump = 50 * time.Millisecond
 
 const (
-	// distanceSamples is the number of round trips to keep, which covers about a minute. The shortest of them is the
-	// peer's distance. With only clockSamples, a busy CPU could delay all samples and make a near peer seem far.
+	// distanceSamples is how many round-trip times are kept. They cover about a minute, and the shortest of them is the
+	// peer's distance. If only clockSamples times were kept, a busy CPU could delay them all and make a near peer seem far.
 	distanceSamples = 128
-	// If clockSamples pongs in a row are delayed by more than busyDelay, the distance rises at once. A smaller delay may be due to a busy CPU.
+	// The distance rises at once if each of the last clockSamples pongs was delayed by more than busyDelay. A smaller delay may be due to a busy CPU.
 	busyDelay = 50 * time.Millisecond
 )
 

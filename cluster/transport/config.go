@@ -64,9 +64,8 @@ type Config struct {
 	// only if all data arrived intact. The result is sent to the sender; nil counts as success only
 	// if body was read to its end. There is one call at a time.
 	ReceiveSnapshot func(from identity.NodeID, g storage.RaftGroupID, m *pb.Message, body io.Reader) error
-	// Entries returns entries in [lo, hi) of a group's log, up to maxBytes but at least one entry. It may
-	// block. It is called for the appends to a far peer that did not fit in memory. If it is nil, no peer
-	// counts as far.
+	// Entries returns entries in [lo, hi) of a group's log. The result is limited to maxBytes, but has at least one entry. The call
+	// may block. The transport uses it if the appends for a far peer did not fit in memory. If Entries is nil, no peer counts as far.
 	Entries func(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]*pb.Entry, error)
 	// Unreachable, if set, is called for each dropped append message, for raft's ReportUnreachable.
 	// It must not block. Send may call it too.
@@ -74,8 +73,8 @@ type Config struct {
 	// OnExit, if set, is called when the port of a previously connected node refuses connections,
 	// which means that its process has ended. It must not block.
 	OnExit func(identity.NodeID)
-	// OnPathChange, if set, is called when the connections that DialPort has opened to a node should be
-	// closed: the node has become unreachable, or a detour has begun or ended. It must not block.
+	// OnPathChange, if set, is called when a node has become unreachable, or when a detour to the node has begun or ended.
+	// The callback should close the connections that DialPort has opened to that node. It must not block.
 	OnPathChange func(identity.NodeID)
 	// Acked, if set, returns this node's record of what a peer's replicas have acknowledged, in at
 	// most MaxAcked bytes. It is sent in the hello. OnHello, if set, is called with the hello of
@@ -109,7 +108,7 @@ type Config struct {
 	// DialTimeout limits one attempt to connect. The delay between attempts starts at BackoffMin
 	// and doubles up to BackoffMax, with jitter.
 	DialTimeout, BackoffMin, BackoffMax time.Duration
-	// DetourHold is how long a broken link must work again before its detour ends.
+	// DetourHold is how long a recovered link must keep working before its detour ends.
 	DetourHold time.Duration
 
 	// HelloTimeout is how long a new connection may take to identify itself. PendingConns limits

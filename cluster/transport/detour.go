@@ -23,7 +23,7 @@ const (
 	silenceChecks = 20
 )
 
-// direct is the zero node id. As a relay, it means that the connection has no detour.
+// direct is the zero node id. It is used in place of a relay's id if a connection has no detour.
 var direct identity.NodeID
 
 var errDetourEnded = errors.New("the detour has ended, because the direct link works again")
@@ -96,7 +96,7 @@ func (p *peer) hasSteadyLink() bool {
 		now-time.Duration(p.lastHeard.Load()) < t.cfg.Timeout/2
 }
 
-// closeOnceLinkWorks closes a detour's connection once the direct link works again. The returned function cancels this.
+// closeOnceLinkWorks waits in the background until the direct link works again, and then closes the detour's connection. Call stop to cancel the wait.
 func (p *peer) closeOnceLinkWorks(conn net.Conn) (stop func()) {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.t.running.Go(func() {
@@ -159,8 +159,8 @@ func (p *peer) path() (via identity.NodeID, address string) {
 	return p.via, p.address
 }
 
-// DialPort connects to a node's peer port on the same path as the raft connection to that address. It
-// is for gRPC: the caller does the TLS handshake, and closes the connection.
+// DialPort opens a connection for gRPC to a node's peer port. It uses the same path, direct or relayed, as the raft
+// connection to that address. The caller must do the TLS handshake and close the connection.
 func (t *Transport) DialPort(ctx context.Context, _, address string) (net.Conn, error) {
 	n, via := t.nodeAt(address)
 	ctx, cancel := context.WithTimeout(ctx, t.dialTimeout(n, via))

@@ -81,9 +81,9 @@ func (t *Transport) RoundTripTo(g storage.RaftGroupID, r storage.ReplicaID) (d t
 	return 0, false
 }
 
-// Window returns the extra bytes that may be unacknowledged, beyond the limit for a local network, so
-// that the link to a replica's node stays busy. It is 0 unless that node is far. The bandwidth is not
-// estimated: TCP finds it, and the window shrinks when the far queue grows. It does not block.
+// Window returns how many more bytes may be unacknowledged than on a local network, so that the link to a replica's
+// node stays busy. The result is 0 unless that node is far. No estimate of the bandwidth is needed, because TCP adapts
+// to the link and the window shrinks when the far queue grows. Window does not block.
 func (t *Transport) Window(g storage.RaftGroupID, r storage.ReplicaID) int64 {
 	p := t.peerOf(g, r)
 	switch {

@@ -85,7 +85,7 @@ func appendOf(index, n uint64) []*pb.Message {
 	return []*pb.Message{m}
 }
 
-// logsOf returns the last index that each group has received, and fails at a gap or a repeated entry.
+// logsOf returns the last index that each group has received. It fails the test if an entry is missing or repeated.
 func logsOf(t *testing.T, n *testNode) map[storage.RaftGroupID]uint64 {
 	last := map[storage.RaftGroupID]uint64{}
 	for _, r := range n.await("nothing", func([]receivedMessage) bool { return true }) {

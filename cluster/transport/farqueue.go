@@ -30,7 +30,7 @@ type farQueue struct {
 	unread   int                         // the number of runs whose entries are not in memory
 }
 
-// replicaAppends is the part of a far queue that is for one replica.
+// replicaAppends holds the appends that a far queue has for one replica.
 type replicaAppends struct {
 	runs    []appendRun
 	hasTurn bool
@@ -102,7 +102,7 @@ func (q *replicaAppends) unreadTail(index uint64) *appendRun {
 	return nil
 }
 
-// pushIndexes queues an append without its entries.
+// pushIndexes queues an append, but keeps only the indexes of its entries. The entries are read from the log later.
 func (f *farQueue) pushIndexes(q *replicaAppends, it queuedMessage) {
 	index, term := it.m.GetIndex(), it.m.GetLogTerm()
 	for _, e := range it.m.Entries {

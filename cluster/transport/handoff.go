@@ -8,8 +8,8 @@ import (
 // errFull means that a handoff has no room.
 var errFull = errors.New("queue is full")
 
-// handoff is a bounded queue of items that must each be either received or released, such as connections.
-// Consumers receive from the items channel.
+// handoff is a bounded queue for items that must not leak, such as connections. Each item is either received by a
+// consumer from the channel handoff.items, or released when the queue is closed.
 type handoff[T any] struct {
 	items  chan T
 	closed chan struct{}

@@ -78,7 +78,7 @@ type Hello struct {
 	// SnapshotTurns is set on a snapshot connection by builds that know frameSnapTurn. The frame is
 	// used only if both ends set it.
 	SnapshotTurns bool
-	// FarLinks is set on a raft connection by builds that accept ConnAppends, ConnRelay and ConnSnapshotSeries.
+	// FarLinks is true in the hello of a raft connection if the sender's build accepts ConnAppends, ConnRelay and ConnSnapshotSeries.
 	FarLinks bool
 
 	// Remote and TLS come from the connection and are not sent. TLS is nil on a plain connection.

@@ -20,8 +20,8 @@ func readTCPInfo(c net.Conn) (info tcpInfo, ok bool) {
 	return info, ok
 }
 
-// limitUnsent makes writes block while the socket holds the given number of unsent bytes; bytes in flight do not
-// count. Otherwise megabytes would queue in the socket, where the replicas cannot take turns.
+// limitUnsent limits the unsent bytes in the socket, so that a write blocks at the limit. Bytes in flight do not count.
+// Without the limit, megabytes would queue in the socket, where the replicas cannot take turns.
 func limitUnsent(c net.Conn, bytes int) {
 	withSocket(c, func(fd uintptr) {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) // ignore errors, because the limit is only an optimisation

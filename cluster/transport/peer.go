@@ -33,7 +33,7 @@ type peer struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 
-	canRelay  atomic.Bool  // the peer's build accepts ConnRelay
+	canRelay  atomic.Bool  // true if the peer's build accepts ConnRelay
 	lastHeard atomic.Int64 // monotonic time of the last frame from the peer; 0 if none
 	// headroom is the value in the peer's last ping or pong. lastPing is the monotonic time of its
 	// arrival, or 0.

@@ -188,9 +188,8 @@ func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, 
 	return items, o.control.len()+o.appends.len() > 0
 }
 
-// setDown records whether the peer is unreachable. If so, it removes and returns the queued
-// appends and requests for votes. An old request would make a restarted replica raise its term, and so depose
-// the leader that was elected meanwhile.
+// setDown records whether the peer is unreachable. If so, it removes and returns the queued appends and vote requests. An old vote
+// request must not be sent later, because a restarted replica would then raise its term and depose the leader that was elected meanwhile.
 func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

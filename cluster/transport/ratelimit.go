@@ -18,13 +18,12 @@ type rateLimiter struct {
 	bucket tokenbucket.Bucket
 }
 
-// setRate sets the limit before the first use. 0 means no limit.
+// setRate sets the limit, and must be called before the limiter is used. A rate of 0 means no limit.
 func (p *rateLimiter) setRate(bytesPerSecond int64) {
 	p.bucket.Set(float64(bytesPerSecond), float64(bytesPerSecond)*rateBurst.Seconds(), time.Now())
 }
 
-// reserve reserves n bytes and returns how long to wait before sending them. The wait depends only on earlier
-// reservations.
+// reserve reserves n bytes, and returns how long the caller must wait before sending them. The wait depends only on earlier reservations.
 func (p *rateLimiter) reserve(n int, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

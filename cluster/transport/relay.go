@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 )
 
-// After the hellos of a ConnRelay, the dialler sends the id of the node that it wants to reach. The
-// relay connects to that node and answers with the byte relayReady, or else closes the connection.
-// It then copies bytes in both directions. The two ends exchange their own hellos, inside their own TLS.
+// On a ConnRelay connection, both sides first exchange hellos. The dialler then sends the id of the node that it wants
+// to reach. The relay connects to that node and answers with the byte relayReady, or else closes the connection. It
+// then copies bytes in both directions. The two ends exchange their own hellos, inside their own TLS.
 const relayReady = 1
 
 var errNoRelay = errors.New("the relay has no link to the node")

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// snapshotConn is either end of a snapshot connection. Both ends send keepalives, because either may
-// pause for long: the sender to read its disk, the receiver to store the data.
+// snapshotConn is either end of a snapshot connection. Both ends send keepalives, because either end may pause for a
+// long time. The sender pauses to read its disk, and the receiver pauses to store the data.
 type snapshotConn struct {
 	t            *Transport
 	conn         net.Conn

@@ -121,9 +121,9 @@ type snapshotReader struct {
 	crc      uint32
 	err      error
 	complete bool // the whole body arrived and was verified
-	// follows is set if an earlier snapshot has used the connection.
+	// follows is true if this snapshot is not the first snapshot on its connection.
 	follows bool
-	// uncounted is set if the metrics must ignore this transfer, because it may be a delegation or the end of a series.
+	// uncounted is true if the metrics must ignore this transfer. It may not be a snapshot at all, but a delegation or the end of a series.
 	uncounted bool
 }
 

@@ -151,8 +151,8 @@ type snapshotWriter struct {
 	helpers sync.WaitGroup
 	turn    chan struct{} // buffered for the receiver's frameSnapTurn
 	result  chan error
-	// The reading channel is closed once all earlier snapshots' results are read, and the answered channel once this
-	// snapshot's result is read. On success, accepted is set before answered is closed.
+	// The channel `reading` is closed once the results of all earlier snapshots have been read. The channel `answered` is
+	// closed once this snapshot's result has been read. If that result is a success, `accepted` is set first.
 	reading, answered chan struct{}
 	accepted          bool
 

@@ -8,8 +8,7 @@ import (
 	"github.com/waystation/waystation/cluster/replica"
 )
 
-// errSeriesEnded is the error of the snapshots that follow a failed snapshot in a series. It wraps ErrBusy, so
-// that they are retried.
+// If a snapshot in a series fails, the later snapshots of the series fail with errSeriesEnded. It wraps ErrBusy, so that they are retried.
 var errSeriesEnded = fmt.Errorf("%w: an earlier one has failed: %w", ErrSnapshot, replica.ErrBusy)
 
 // sendSeries sends j and the following snapshots on one connection, without waiting for each result. It reuses the

@@ -19,7 +19,7 @@ type PeerStatus struct {
 	Node identity.NodeID
 	// Connected is set if this node has an outbound connection to the peer.
 	Connected bool
-	// Via is the node that relays the connection while the direct link is broken, or zero.
+	// Via is the node that relays the connection while the direct link is broken. It is zero if there is no detour.
 	Via identity.NodeID
 	// Err is why there is no connection. It wraps a Refusal if a hello was rejected.
 	Err error
@@ -70,7 +70,7 @@ func (t *Transport) FarthestRoundTrip() (longest time.Duration) {
 	return longest
 }
 
-// allow extends a timeout for a local network to account for the round trip to node n.
+// allow takes a timeout that suits a local network, and extends it according to the round trip to node n.
 func (t *Transport) allow(n identity.NodeID, local time.Duration) time.Duration {
 	return distance.Allow(local, t.RoundTrip(n))
 }

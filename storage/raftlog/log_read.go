@@ -32,7 +32,7 @@ func (l *Log) NodeRecord(key []byte) ([]byte, error) {
 	return b, nil
 }
 
-// ParseNodeRecord reads a node record and decodes it with parse. It returns the zero value if the record does not exist.
+// ParseNodeRecord reads a node record and decodes it with the given function. It returns the zero value if the record does not exist.
 func ParseNodeRecord[T any](l *Log, key []byte, parse func([]byte) (T, error)) (none T, _ error) {
 	b, err := l.NodeRecord(key)
 	switch {
@@ -296,7 +296,7 @@ func (l *Log) Salvage(g storage.RaftGroupID, index uint64) ([]byte, error) {
 	return data[:min(size, len(data))], nil
 }
 
-// collectEntries is like readEntries, for a store that offers only an iterator. It never moves the iterator past
+// collectEntries is used instead of readEntries if the store offers only an iterator. It never moves the iterator past
 // entry hi-1, because later data is not needed and may be damaged.
 func (l *Log) collectEntries(it storage.KVIter, g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error) {
 	entries := make([]storage.Entry, 0, min(hi-lo, 64))

@@ -10,9 +10,9 @@ import (
 	"github.com/waystation/waystation/storage/raftlog"
 )
 
-// testDiscipline uses log and state like the engine, for a few groups. Entries are synced to the
-// log, then applied together with their index in one state batch. The log is truncated only to the
-// durable applied index. After any crash, replay must apply every acknowledged entry exactly once.
+// testDiscipline uses the log and the state of a few groups in the same way as the raft engine does. Entries are synced
+// to the log, then applied together with their index in one state batch. The log is truncated only to the durable
+// applied index. After any crash, replay must apply every acknowledged entry exactly once.
 func testDiscipline(t *testing.T, d Disk, r *rand.Rand) {
 	n := &engineModel{r: r}
 	for range 5 {

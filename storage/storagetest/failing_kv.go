@@ -14,11 +14,11 @@ var ErrInjected = errors.New("the store fails")
 // FailingKV is an in-memory store in which one operation fails. It is not safe for concurrent use.
 type FailingKV struct {
 	*memstore.Store
-	// Until selects the operation that fails: 1 is the next operation. Each operation decrements it. If it is 0, no operation fails.
+	// Until is a countdown to the operation that fails. Each operation decrements it, so 1 selects the next operation. If it is 0, no operation fails.
 	Until int
-	// Failed names the operation that failed.
+	// Failed is the name of the operation that failed.
 	Failed string
-	// Held counts the values, iterators and batches that were not released.
+	// Held is the number of values, iterators and batches that have not been released.
 	Held int
 }
 

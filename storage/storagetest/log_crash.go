@@ -39,8 +39,8 @@ type groupModel struct {
 
 func (g *groupModel) last() uint64 { return g.truncated.Index + uint64(len(g.entries)) }
 
-// testLogCrash commits random batches, with and without sync, and cuts the power between them. The
-// recovered log must match one of the commits exactly, no older than the last synced one.
+// testLogCrash commits random batches, with and without sync, and cuts the power between them. The recovered log must
+// match one of the commits exactly. That commit must not be older than the last synced commit.
 func testLogCrash(t *testing.T, d Disk, r *rand.Rand) {
 	history := []logModel{{}}
 	for range 4 {

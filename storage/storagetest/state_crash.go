@@ -11,9 +11,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// testStateCrash commits random batches, flushes occasionally, and cuts the power. The recovered
-// state must match one of the commits exactly, no older than the last flush or the last view of
-// Durable.
+// testStateCrash commits random batches, flushes occasionally, and cuts the power. The recovered state must match one of
+// the commits exactly. That commit must not be older than the last flush, or than the last view that Durable returned.
 func testStateCrash(t *testing.T, d Disk, r *rand.Rand) {
 	history := []map[string]string{{}}
 	for range 4 {

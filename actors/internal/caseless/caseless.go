@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 )
 
-// Finder finds one text. It is not safe for concurrent use.
+// Finder searches for one fixed text. It is not safe for concurrent use.
 type Finder struct{ text, folded []byte }
 
-// NewFinder returns a Finder for text. An empty text is found everywhere.
+// NewFinder returns a Finder that searches for the given text. An empty text matches at every position.
 func NewFinder(text string) *Finder { return &Finder{text: appendFolded(nil, []byte(text))} }
 
 // Len returns the length of a match in bytes.

@@ -304,7 +304,7 @@ func (e *Machine) advance() Effects {
 	return out
 }
 
-// awaited returns the other members that have not promised to this node's proposal yet.
+// awaited returns the other members that have not yet answered this node's proposal with a promise.
 func (e *Machine) awaited() []identity.NodeID {
 	return slices.DeleteFunc(slices.Clone(e.proposed.Members), func(n identity.NodeID) bool { return n == e.self || e.promisesFrom[n] })
 }

@@ -139,7 +139,7 @@ func (h keyHolder) headers(all ...string) []string {
 	return all
 }
 
-// mustHTTP makes a request such as "GET /v1/keys", and fails the test on an error. It decodes the answer into the output argument, unless nil.
+// mustHTTP makes a request such as "GET /v1/keys", and fails the test on an error. If the output argument is not nil, the answer is decoded into it.
 func (h keyHolder) mustHTTP(request, body string, out any, headers ...string) {
 	h.t.Helper()
 	h.n.must(request, body, out, h.headers(headers...)...)
@@ -248,7 +248,7 @@ func (h keyHolder) newTeam(name string) keyHolder {
 	return h.in(name).newKey(`"name":"lead","allow":["admin"]`)
 }
 
-// records returns the audit's records, except those of failed calls, which the test client retries.
+// records returns the audit's records. It skips the records of failed calls, because the test client retries such calls.
 func (h keyHolder) records(query string) []auditRecord {
 	h.t.Helper()
 	var page struct{ Records []auditRecord }

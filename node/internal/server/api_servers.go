@@ -123,7 +123,7 @@ func (s *apiServers) startAPI(l net.Listener, calls *api.GRPC, pages http.Handle
 // livenessService is the service name for gRPC health checks that succeed even if the node is not ready.
 const livenessService = "liveness"
 
-// setReady makes gRPC's health service answer like /readyz. It has no effect once the node drains.
+// setReady updates gRPC's health service, so that it reports the same readiness as /readyz. It has no effect once the node is draining.
 func (s *apiServers) setReady(ready bool) {
 	status := healthv1.HealthCheckResponse_NOT_SERVING
 	if ready {

@@ -75,7 +75,7 @@ func (p *provider) busiest(period time.Duration) (most int) {
 	return most
 }
 
-// sendCosts publishes n packets with the given cost to each repository.
+// sendCosts publishes n packets to each repository. Each packet has the given cost.
 func (f *fixture) sendCosts(cost, n int, repos ...string) {
 	f.t.Helper()
 	for _, repo := range repos {
@@ -93,7 +93,7 @@ func (f *fixture) spreadRepos(n int) (list []string) {
 	return list
 }
 
-// wantWaitsFor checks that the repository's status, the group list and the metrics all name the limit for which the group waits.
+// wantWaitsFor checks that the group waits for the given limit. The repository's status, the group list and the metrics must all report that limit.
 func wantWaitsFor(nodes []*fixture, repo, reason, limit string) {
 	f := nodes[0]
 	f.t.Helper()
@@ -274,7 +274,7 @@ func TestPrioritiesShareSlotsOnAllNodes(t *testing.T) {
 			t.Errorf("the calls after one urgent packet are %s", got)
 		}
 		send("high", 250)
-		got := letters(send("normal", 100)+20, 210) // ideally 160 high, 40 normal and 10 low
+		got := letters(send("normal", 100)+20, 210) // the ideal is 160 packets of high, 40 of normal and 10 of low priority
 		if h, n, l := strings.Count(got, "h"), strings.Count(got, "n"), strings.Count(got, "l"); h < 130 || n < 20 || l < 3 || l > 25 {
 			t.Errorf("%d high, %d normal and %d low: %s", h, n, l, got)
 		}

@@ -68,7 +68,7 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	return nil
 }
 
-// initTimeout limits one attempt to create the cluster, and initRetryDelay is the pause before the next.
+// initTimeout limits one attempt to create the cluster. initRetryDelay is the pause between two attempts.
 const initTimeout, initRetryDelay = 5 * time.Second, 20 * time.Millisecond
 
 // createCluster initializes meta unless the cluster already exists. It retries until ctx ends.

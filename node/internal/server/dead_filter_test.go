@@ -24,7 +24,7 @@ func (f *fixture) countDead(query string) deadCount {
 	return answerTo[deadCount](f, request{route: "GET /v1/groups/ci/dead/count?" + query})
 }
 
-// deadErrors reads all pages of a list of dead letters, and returns their last errors, sorted.
+// deadErrors reads all pages of a list of dead letters, and returns their last errors in sorted order.
 func (f *fixture) deadErrors(query string) (list []string) {
 	f.t.Helper()
 	for cursor, first := "", true; first || cursor != ""; first = false {
@@ -117,7 +117,7 @@ func TestNamedDeadLetters(t *testing.T) {
 	})
 }
 
-// The cursor contains the count's end time, by the clock of the node that began the count.
+// The cursor contains the end of the counted time range. That time was read from the clock of the node that began the count.
 func TestCountWaitsUntilTheLeadersClockHasPassedItsEnd(t *testing.T) {
 	t.Parallel()
 	withTimedFixture(t, func(t *testing.T, f *fixture) {

@@ -67,7 +67,7 @@ func TestSettlementsCorrectTheCostAndHoldTheGroup(t *testing.T) {
 	})
 }
 
-// The limit is set while the worker is connected. A pull then checks that the packets beyond the worker's concurrency were not sent to it.
+// The limit is set while the worker is connected. The worker must get no more packets than its concurrency, so a pull must find the remaining packets.
 func TestConcurrencyCapsTheCreditUnderALimit(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {

@@ -98,7 +98,7 @@ func TestLongLossyLinksCauseNoElection(t *testing.T) {
 			for zone := range 3 {
 				c.isolate(zone, true)
 			}
-			time.Sleep(400 * time.Millisecond) // the outage is as long as losing a TCP segment twice
+			time.Sleep(400 * time.Millisecond) // this outage causes the same delay as a TCP segment that is lost twice
 			for zone := range 3 {
 				c.isolate(zone, false)
 			}

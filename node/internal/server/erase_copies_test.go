@@ -121,7 +121,7 @@ func TestConfirmedEraseHasLeftNothing(t *testing.T) {
 			step(x)
 		}
 	}
-	for i, row := range slices.Backward(table) { // reverse order, so that a later case's spill does not remove the first cases' secrets
+	for i, row := range slices.Backward(table) { // iterate in reverse, so that a later case's spill does not remove the first cases' secrets
 		cases[i] = eraseCase{eraseCluster: c, name: row.name, secret: newSecret(), args: []string{row.name, "p1"}}
 		c.nodes[0].must("POST /v1/groups", fmt.Sprintf(`{"name":%q,"repos":["%[1]s*"]}`, row.name), nil)
 		run(row.early, &cases[i])

@@ -85,7 +85,7 @@ func TestTheFiguresOfAllNodesAreAddedAndSurviveANode(t *testing.T) {
 		advance(30 * time.Second)
 		nodes[0].shutDown()
 		advance(20 * time.Second)
-		got := team{fixture: nodes[2]}.figures("") // this is the first request for figures to this node
+		got := team{fixture: nodes[2]}.figures("") // this node has not been asked for figures before
 		testkit.Equal(t, "without a node", []any{got.totals(), got.Unanswered}, []any{all.totals(), []string{nodes[0].cfg.Name}})
 		if p := got.last(); p.Partial || p.Nodes != 3 || p.NodesUp != 2 || p.Lacking != 3 {
 			t.Errorf("two nodes lead all partitions: %+v", p)

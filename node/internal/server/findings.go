@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/internal/server/usage"
 )
 
-// These thresholds match the alerts in deploy/prometheus/alerts.yaml that a node can evaluate itself.
+// A node evaluates some of the alerts in deploy/prometheus/alerts.yaml itself. These thresholds are the same as in that file.
 const (
 	maxClockOffset    = 500 * time.Millisecond
 	certificateNotice = 14 * 24 * time.Hour
@@ -73,7 +73,7 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	return list
 }
 
-// strain counts the consecutive minutes in which the node had too little headroom, and those in which it used too much memory.
+// strain counts for how many minutes in a row the node has had too little headroom, and for how many it has used too much memory.
 type strain struct{ busyMinutes, largeMinutes atomic.Int64 }
 
 // watchStrain updates n.strain until ctx ends.

@@ -89,7 +89,7 @@ func (c team) awaitFindings(want ...string) (got findings) {
 	return got
 }
 
-// stuck returns a group's stuck repositories as one line, and their statuses.
+// stuck returns two strings. The first lists a group's stuck repositories, and the second contains their status texts.
 func (c team) stuck(group, query string) (line, texts string) {
 	c.t.Helper()
 	var got struct {

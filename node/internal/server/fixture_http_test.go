@@ -22,7 +22,7 @@ import (
 // request is an HTTP request, and the status that a test expects.
 type request struct {
 	route, body string
-	key, secret string // a bearer key, or the secret of a GitHub signature
+	key, secret string // key is sent as a bearer token; secret is used to make a GitHub signature
 	header      http.Header
 	want        int
 }

@@ -60,7 +60,7 @@ func newWatchedRun(t *testing.T) *watchedInstance {
 	return w
 }
 
-// fixture is a running node with its stores in memory.
+// fixture is a running node that keeps its stores in memory.
 type fixture struct {
 	*node
 	t    *testing.T

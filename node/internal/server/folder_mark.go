@@ -35,8 +35,8 @@ func stateFormatOf(level uint32) int {
 	return storage.StateFormat + 1 + int(level) - meta.FeatureCorrected
 }
 
-// markAtStart marks the folder of a node that is about to found a cluster, or that has missed a rise of the feature
-// level. Admin.Reconcile tries again after a failure, for example on a full disk.
+// markAtStart marks the data folder for the feature level. This is needed if the node is about to create a cluster, or
+// has missed a rise of the level. If marking fails, for example on a full disk, Admin.Reconcile tries again.
 func (n *node) markAtStart(founder bool) {
 	level := n.meta.View().Cluster.FeatureLevel
 	if founder && n.stores.id.Boot == 1 {

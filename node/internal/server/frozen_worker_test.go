@@ -16,7 +16,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// silentWorker is a worker of the group "g" with an HTTP work stream. It sends no requests automatically.
+// silentWorker is a worker of the group "g" that uses an HTTP work stream. It sends a request only when the test tells it to.
 type silentWorker struct {
 	via      *fixture // the node to which the worker sends its requests
 	response *httptest.ResponseRecorder

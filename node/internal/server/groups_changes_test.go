@@ -23,7 +23,7 @@ func servedGroups(m *repository.View) (text string) {
 	return strings.TrimSpace(text)
 }
 
-// A change that is stored only in meta simulates a node that failed before it updated the partitions.
+// The test stores a change only in meta. This simulates a node that failed before it could update the partitions.
 func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		served := func(want string) {

@@ -30,7 +30,7 @@ type Hooks struct {
 	Disk storage.FS
 	// Network connects the node to the other nodes; nil: the real network.
 	Network *Network
-	// HeapLimit, if not 0, is the garbage collector's limit in bytes, for a process with several nodes.
+	// HeapLimit, if not 0, is the garbage collector's memory limit in bytes. Set it if one process runs several nodes.
 	HeapLimit int64
 	// DiskFree replaces the measurement of free space, in bytes.
 	DiskFree func() int64
@@ -39,7 +39,7 @@ type Hooks struct {
 	LogPressure func() float64
 	// ReplaceAfter overrides --replace-after, and may be shorter than the flag allows.
 	ReplaceAfter time.Duration
-	// Reload makes the node reread its TLS files and --admin-key-file at once, as SIGHUP does.
+	// When a value arrives on Reload, the node rereads its TLS files and --admin-key-file at once, as it does after SIGHUP.
 	Reload <-chan struct{}
 	// OnEngineStart is called with the raft engine once it runs.
 	OnEngineStart func(*cluster.Engine)

@@ -68,8 +68,8 @@ func (c stalledConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// wantAnswers sends the requests concurrently. If resend is true, it repeats each request while the answer is 503, and
-// then expects request.want. Otherwise it expects 503.
+// wantAnswers sends the requests concurrently. If the first argument is true, it repeats each request while the answer
+// is 503, and then expects request.want. Otherwise it expects 503.
 func (f *fixture) wantAnswers(resend bool, requests ...request) {
 	var all sync.WaitGroup
 	for _, q := range requests {
@@ -89,7 +89,7 @@ func (f *fixture) wantAnswers(resend bool, requests ...request) {
 	all.Wait()
 }
 
-// groupRequests returns the requests about a group that a partition's leader answers. They assume that the group has no packets.
+// groupRequests returns requests about a group, all of which are answered by a partition's leader. The expected statuses assume that the group has no packets.
 func groupRequests(group, repo string) []request {
 	lease := fmt.Sprintf(`{"repo_id":%q,"lease_token":"1"`, repo)
 	return []request{
@@ -189,7 +189,7 @@ func TestWorkerOfARecreatedGroupIsNotToldThatItWasDeleted(t *testing.T) {
 	})
 }
 
-// The leading node's replica of meta is being replaced, so the node's partition knows the new group before its copy of meta does.
+// The leading node's replica of meta is being replaced. So that node's partition learns of the new group earlier than that node's copy of meta.
 func TestLeaderThatLagsDoesNotSayThatAGroupIsMissing(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		at := slices.IndexFunc(nodes, func(f *fixture) bool { term, _ := f.meta.Leading(); return term == 0 && len(f.led()) > 0 })

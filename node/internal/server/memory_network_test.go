@@ -88,7 +88,7 @@ func (p *memoryGossip) Shutdown() error {
 	return p.listener.Close()
 }
 
-// connect configures a node to use this in-memory network with the given host address, instead of real ports.
+// connect configures a node to use this in-memory network instead of real ports. The node gets the given host address.
 func (n *memoryNetwork) connect(in *instance, host string) {
 	cfg := &in.cfg
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer, cfg.Limits.Linger = host+":1", host+":2", host+":3", host+":4", 0

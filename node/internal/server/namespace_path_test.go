@@ -65,7 +65,7 @@ func addNamespace(name string, nodes ...*node) {
 
 const tenantRepos = 12
 
-// publishMany sends a packet to each repository, with the same ids and positions in every namespace.
+// publishMany sends a packet to each repository. It uses the same ids and positions in every namespace.
 func (x tenant) publishMany() {
 	x.t.Helper()
 	opened := callIn(x, func(ctx context.Context) (*waystationv1.OpenProducerResponse, error) {

@@ -172,7 +172,7 @@ func nextInAFullBacklog(t *testing.T, h keyHolder) {
 	h.wantHead("r", 5)
 }
 
-// The leader is killed. One settlement is sent to both the old and the new leader, and another settlement only to the new leader.
+// The leader is killed. One settlement is sent to both the old and the new leader. Another settlement is sent only to the new leader.
 func TestNextStepAcrossAKilledLeader(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)

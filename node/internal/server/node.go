@@ -253,8 +253,7 @@ func (n *node) stop(ctx context.Context) error {
 	return errors.Join(append(errs, n.stores.close())...)
 }
 
-// reconcileLoop brings the partitions that this node leads up to date with meta, whenever a leadership or
-// meta changes.
+// reconcileLoop runs a pass whenever meta or a leadership changes. Each pass updates the partitions that this node leads, so that they match meta.
 func (n *node) reconcileLoop(ctx context.Context) {
 	problem := ""
 	cadence.Repeat(ctx, admin.ReconcileInterval, n.changed, func() {

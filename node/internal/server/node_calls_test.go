@@ -70,7 +70,7 @@ func (n *node) resend(method, path, body string, out any, headers ...string) (st
 	return status
 }
 
-// must sends a request such as "GET /v1/keys" with retries, and fails the test unless the request succeeds.
+// must sends a request such as "GET /v1/keys", and retries it if necessary. The test fails unless the request succeeds.
 func (n *node) must(request, body string, out any, headers ...string) {
 	n.t.Helper()
 	method, path, _ := strings.Cut(request, " ")
@@ -110,7 +110,7 @@ func (n *node) openWork(group string) waystationv1.Waystation_WorkClient {
 	return keyHolder{t: n.t, n: n}.openWorkFor(group)
 }
 
-// done returns the settlement of a packet that has succeeded.
+// done returns a settlement that reports the delivery as done.
 func done(d *waystationv1.Delivery) *waystationv1.Settlement {
 	return &waystationv1.Settlement{
 		RepoId: d.GetPacket().GetRepoId(), Sequence: d.GetSequence(), LeaseToken: d.GetLeaseToken(), Outcome: waystationv1.Outcome_DONE,

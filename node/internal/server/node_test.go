@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	testkit.Main(m)
 }
 
-// heapLimit is shared by the nodes of all parallel tests. With the limit of a single node, garbage collection would stall the tests.
+// heapLimit is shared by the nodes of all parallel tests. If the process used a single node's limit, garbage collection would stall the tests.
 const heapLimit = 2 << 30
 
 func child(dir string) int {

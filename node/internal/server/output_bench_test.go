@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// BenchmarkLiveOutput measures the latency from a write to a reader on another node, with 100 concurrent streams
-// on three nodes. One operation writes 64 bytes to each stream. There are ten operations per second.
+// BenchmarkLiveOutput measures how long written output takes to reach a reader on another node. It runs 100 concurrent
+// streams on three nodes. One operation writes 64 bytes to each stream. There are ten operations per second.
 func BenchmarkLiveOutput(b *testing.B) {
 	const streams, interval, chunk = 100, 100 * time.Millisecond, "%63d\n"
 	nodes := startCluster(b)
@@ -57,7 +57,7 @@ func BenchmarkLiveOutput(b *testing.B) {
 }
 
 // BenchmarkSuperseded compares the CPU time of superseding a packet with the CPU time of delivering and settling it.
-// Both cases publish to 100 repositories, and then work the backlog off. The time includes the client.
+// Both cases publish to 100 repositories, and then process the backlog. The measurement includes the client's CPU time.
 func BenchmarkSuperseded(b *testing.B) {
 	const repos = 100
 	b.Run("settled", func(b *testing.B) { benchmarkBacklog(b, `{"name":"ci"}`, repos, b.N) })

@@ -79,7 +79,7 @@ func (r *outputReader) read() (e outputEvent, err error) {
 	}
 }
 
-// want reads an event, which must have this name.
+// want reads the next event, and fails the test unless the event has the given name.
 func (r *outputReader) want(name string) outputEvent {
 	r.t.Helper()
 	e, err := r.read()

@@ -189,7 +189,7 @@ func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 	n.wantSource("ci", 3)
 }
 
-// An earlier version's restore accepts only storage.StateFormat.
+// The restore command of an earlier version accepts only backups whose format is storage.StateFormat.
 func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
@@ -211,7 +211,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	testkit.Equal(t, "after", formats(), []uint32{storage.CombinedStateFormat, storage.CombinedStateFormat})
 }
 
-// The leader must read the fields of a stored, compressed packet when a group is created after the packet, or has a budget.
+// The leader must read the fields of a stored, compressed packet in two cases: if a group is created after the packet, and if a group has a budget.
 func TestGroupsSeeTheFieldsOfCompressedPackets(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t), func(c *config.Config) { c.Compression = "always" })

@@ -61,7 +61,7 @@ func (n *node) cancelToolCall(ctx context.Context, q *peerv1.CancelToolCallReque
 
 // registerPeerServices registers what this node serves to the other nodes.
 func (n *node) registerPeerServices(s *grpc.Server) {
-	// The peer port's health never reports a drain, because the node serves its partitions until it has handed them over.
+	// The health service on the peer port stays healthy during a drain, because the node serves its partitions until it has handed them over.
 	health := api.NewHealth(func() error { return nil })
 	health.Ready()
 	n.peers = n.router.Register(s, n.admin, health)

@@ -104,7 +104,7 @@ func (m *readyMonitor) step(ctx context.Context) {
 	}
 }
 
-// watch calls f with the node's readiness, now and after each step. f must not block.
+// watch passes the node's readiness to f immediately, and again after each step of the monitor. f must not block.
 func (m *readyMonitor) watch(f func(ready bool)) {
 	m.mu.Lock()
 	m.watcher = f

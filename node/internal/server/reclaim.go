@@ -25,12 +25,12 @@ const (
 	// expected. The estimate can be too high because the size of the dead letters in the spill is
 	// unknown.
 	reclaimPause = 10 * time.Minute
-	// forgottenBytes estimates the disk space that the deleted records of one unordered packet use until a compaction.
+	// forgottenBytes estimates the disk space of one unordered packet's deleted records. That space stays in use until a compaction.
 	forgottenBytes = 400
 )
 
-// spillReclaimer frees the state's disk space for settled payloads and for forgotten unordered packets. Pebble
-// frees such space only as more data is written, and writes may stop after a backlog or on a full disk.
+// spillReclaimer frees the disk space that settled payloads and forgotten unordered packets still occupy in the state.
+// Pebble frees such space only when more data is written, but writing may stop after a backlog or on a full disk.
 type spillReclaimer struct {
 	state      *storage.State
 	partitions []*actors.Partition
@@ -47,7 +47,7 @@ type spillReclaimer struct {
 	pausedUntil map[repository.PartitionID]time.Time
 	retained    map[repository.PartitionID]int64 // bytes, at the previous check
 	deadLetters map[repository.PartitionID]deadLetterUsage
-	forgotten   map[repository.PartitionID]uint64 // View.Forgotten at the last compaction
+	forgotten   map[repository.PartitionID]uint64 // the value that View.Forgotten had at the last compaction
 }
 
 // deadLetterUsage is the space that a compaction left beyond the retained packets, and the number of
@@ -153,8 +153,8 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 	return nil
 }
 
-// reclaimForgotten compacts a partition if forgotten unordered packets use an estimated eighth of its space. The
-// real share is higher, because the estimate omits tombstones and copies in several Pebble levels.
+// reclaimForgotten estimates the space that forgotten unordered packets occupy, and compacts the partition if that is at least an
+// eighth of its space. The real fraction is higher, because tombstones and copies in several Pebble levels take additional space.
 func (r *spillReclaimer) reclaimForgotten(ctx context.Context, p *actors.Partition, diskFull bool) error {
 	n := repository.Read(p, (*repository.View).Forgotten)
 	if n < r.forgotten[p.ID()] { // the count decreases when a snapshot replaces the state

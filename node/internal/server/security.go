@@ -95,7 +95,7 @@ func (s *security) watchPeerTLS(p *peerTLS, reg prometheus.Registerer) error {
 	)
 }
 
-// watchExpiry adds a certificate to the findings and the metrics. It must be called before the node is opened.
+// watchExpiry reports a certificate's expiry in the findings and the metrics. It must be called before the node is opened.
 func (s *security) watchExpiry(reg prometheus.Registerer, flag string, notAfter func() time.Time) error {
 	s.expiries[flag] = notAfter
 	return registerExpiry(reg, flag, notAfter)

@@ -131,7 +131,7 @@ func (in *instance) run(ctx context.Context) error {
 		in.servers.stopNow()
 		return err
 	}
-	// The files are watched from now on, because joining can take long. Watching continues until the end of the drain.
+	// Start watching the files now, because joining a cluster can take a long time. Watching continues until the node has drained.
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
 	tasks.Go(func() { watchFiles(watching, in.security.polls, in.hooks.Reload, in.logger) })
@@ -259,7 +259,7 @@ func (in *instance) memberConfig() (member.Config, error) {
 	return c, err
 }
 
-// recordEndpoints fills in the node's description for local tools.
+// recordEndpoints fills in the description of this node that local tools read.
 func (in *instance) recordEndpoints() {
 	v := in.node.meta.View()
 	in.endpoints = config.Endpoints{

@@ -38,7 +38,7 @@ func (h keyHolder) publishFrame(packets ...*waystationv1.CodePacket) *waystation
 	return resp
 }
 
-// splitWorker is a worker of the group ci with a work stream over HTTP.
+// splitWorker is a worker of the group "ci" that uses a work stream over HTTP.
 type splitWorker struct {
 	keyHolder
 	path string // the URL path of the work stream
@@ -118,7 +118,7 @@ func (w *splitWorker) delivery() *waystationv1.Delivery {
 	return w.until(func(r *waystationv1.WorkResponse) bool { return len(r.GetDeliveries()) > 0 }).GetDeliveries()[0]
 }
 
-// settle settles a packet as done, and returns the code of the result's error, or OK.
+// settle settles a packet as done. It returns the error code if the settlement is refused, and "OK" otherwise.
 func (w *splitWorker) settle(d *waystationv1.Delivery) string {
 	w.t.Helper()
 	w.send(&waystationv1.WorkRequest{Settlements: []*waystationv1.Settlement{done(d)}})

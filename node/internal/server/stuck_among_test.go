@@ -20,7 +20,7 @@ import (
 
 var stuckAmong = flag.Int("stuck.among", 0, "the number of repositories for TestOneStuckRepositoryAmongMany; 0 skips it")
 
-// workUnlessStuck settles the packets of group "g". The repository's name decides whether a packet fails instead.
+// workUnlessStuck runs a worker of the group "g". It settles packets as done, unless the repository's name begins with "blocked", "parked" or "failing".
 func (n *node) workUnlessStuck(ctx context.Context, batch *atomic.Uint32) {
 	for cadence.Sleep(ctx, 20*time.Millisecond) {
 		pulled, _ := n.rpc.Pull(ctx, &waystationv1.PullRequest{Group: "g", Max: batch.Load(), WaitMs: 5000, LeaseMs: 3000})
@@ -71,7 +71,7 @@ func (n *node) timeCauses(others string) {
 	}
 }
 
-// logCostOfAsking logs the process's CPU time with and without ten clients that poll every two seconds.
+// logCostOfAsking logs the process's CPU time in two cases: while ten clients poll every two seconds, and while no client polls.
 func (n *node) logCostOfAsking() {
 	const rounds = 10
 	var percent [2]float64

@@ -135,8 +135,8 @@ func chainOf(cert *tls.Certificate) []*x509.Certificate {
 	return slices.Insert(issuers, 0, cert.Leaf)
 }
 
-// verifyCertificate checks a certificate as the other nodes will: both when they dial the given address, and when this
-// node dials them. It returns the chain to the signer.
+// verifyCertificate runs the same checks on a certificate that the other nodes will run. It covers both directions:
+// other nodes dial the given address, and this node dials them. It returns the chain from the certificate to its CA.
 func verifyCertificate(cert *tls.Certificate, signers *x509.CertPool, at string, now time.Time) (chain []*x509.Certificate, _ error) {
 	leaf, intermediates := cert.Leaf, pemfile.Pool(chainOf(cert)[1:])
 	for _, use := range []struct {

@@ -156,7 +156,7 @@ func (a *testCA) below(name string, end time.Time) *testCA {
 	return b
 }
 
-// join concatenates the named files, each with a byte order mark, and writes the result to the last file.
+// join concatenates the named files, and puts a byte order mark before each of them. It writes the result to the last file.
 func (a *testCA) join(names ...string) {
 	var all []byte
 	for _, name := range names {

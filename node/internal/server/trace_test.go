@@ -19,7 +19,7 @@ func exportingTo(c *otlptest.Collector) func(*config.Config) {
 	return func(cfg *config.Config) { cfg.OTLPEndpoint = c.URL }
 }
 
-// spansOf returns the spans of a repository.
+// spansOf returns the spans that the collector has received for a repository.
 func spansOf(c *otlptest.Collector, repo string) []otlptest.Span {
 	return slices.DeleteFunc(c.Spans(), func(s otlptest.Span) bool { return s.Attributes["messaging.destination.name"] != repo })
 }

@@ -12,7 +12,7 @@ type webhookReceipt struct {
 	Duplicate bool
 }
 
-// Each case sends two webhooks under one id to one repository, and then resends both.
+// Each case sends two webhooks that have the same id to one repository, and then resends both.
 func TestWebhooksWithOneIDAreEachStoredOnce(t *testing.T) {
 	t.Parallel()
 	operator := startKeyed(t)

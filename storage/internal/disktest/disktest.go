@@ -47,7 +47,7 @@ func FileSize(t *testing.T, fs vfs.FS, path string) int {
 	return int(info.Size())
 }
 
-// FindFile returns the largest file with a suffix.
+// FindFile returns the largest file whose name has the given suffix.
 func FindFile(t *testing.T, fs vfs.FS, suffix string) string {
 	t.Helper()
 	files, err := fs.List("log")
@@ -74,7 +74,7 @@ func Nonces(next uint64) func() uint64 {
 
 var long = flag.Bool("long", false, "flip more bits, and repeat the crash and concurrency tests more often")
 
-// Rounds returns how often a test repeats its work: n times with -long, and otherwise a quarter of that.
+// Rounds returns how often a test repeats its work. The result is n if the flag -long is set, and a quarter of n otherwise.
 func Rounds[N int | uint64](n N) N {
 	if *long {
 		return n
@@ -82,8 +82,8 @@ func Rounds[N int | uint64](n N) N {
 	return max(n/4, 1)
 }
 
-// FlipStep returns the distance between the bytes that a test damages. With -long it returns its argument, and otherwise
-// a larger distance. Race runs use -short, because the race detector finds nothing in these single-goroutine loops.
+// FlipStep returns the distance between the bytes that a test damages. The result is the argument if the flag -long is set, and is larger
+// otherwise. It is largest under -short, which is used with the race detector, because these loops have one goroutine and cannot race.
 func FlipStep(step int) int {
 	switch { // odd distances still cover every bit position
 	case *long:
@@ -168,7 +168,7 @@ func PowerCuts(t *testing.T, through int) (vfs.FS, func(work func()) []*vfs.MemF
 
 func newScrubRNG() *rand.Rand { return rand.New(rand.NewPCG(1, 2)) }
 
-// SomeOf returns about n elements, evenly spread.
+// SomeOf returns about n elements, which it picks at even intervals from the slice.
 func SomeOf[T any](all []T, n int) (some []T) {
 	for i := 0; i < len(all); i += max(1, len(all)/n) {
 		some = append(some, all[i])

@@ -36,7 +36,7 @@ func NewSpyFS(t *testing.T) *SpyFS {
 
 func (s *SpyFS) On(hook func(op, name string) error) { s.Hook.Store(&hook) }
 
-// Fail makes all operations of one kind return err.
+// Fail injects an error: from now on, all operations of the given kind return err.
 func (s *SpyFS) Fail(kind string, err error) {
 	s.On(func(op, _ string) error {
 		if op == kind {

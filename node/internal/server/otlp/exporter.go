@@ -1,5 +1,5 @@
-// Package otlp exports traces to an OpenTelemetry collector, for a node and for the CLI commands that send or process packets.
-// settings.go reads the OTEL_ variables, exporter.go queues and sends spans, and tracer.go makes a node's spans.
+// Package otlp exports traces to an OpenTelemetry collector. It is used by nodes, and by the CLI commands that send or process
+// packets. settings.go reads the OTEL_ variables, exporter.go queues and sends spans, and tracer.go makes a node's spans.
 package otlp
 
 import (
@@ -29,16 +29,16 @@ const (
 	flushTimeout = 2 * time.Second
 	// warnEvery is the minimum time between two warnings about failed exports.
 	warnEvery = time.Minute
-	// notExported is the warning about a setting that turns tracing off.
+	// notExported is the warning that is logged if a setting turns tracing off.
 	notExported = "no spans are exported"
 )
 
-// Config configures an Exporter, together with the process's OTEL_ variables.
+// Config configures an Exporter. The Exporter also reads the process's OTEL_ environment variables.
 type Config struct {
 	Endpoint string // the value of --otlp-endpoint, which overrides the OTEL_ variables
 	Service  string // the default value of the attribute service.name
 	Instance string // the default value of the attribute service.instance.id; may be empty
-	// NoRetries drops a batch after its first failed export, so that retries do not delay a command's exit.
+	// If NoRetries is true, a batch is dropped after its first failed export, so that retries do not delay a command's exit.
 	NoRetries bool
 	Logger    *slog.Logger
 	// Registerer registers the exporter's metrics, even if tracing is off. It may be nil.
@@ -128,10 +128,10 @@ func (e *Exporter) registerMetrics(reg prometheus.Registerer) error {
 	return set.Register(reg)
 }
 
-// Provider returns the provider whose spans e exports.
+// Provider returns a TracerProvider. The spans that are created through it are exported by e.
 func (e *Exporter) Provider() trace.TracerProvider { return e.provider }
 
-// Close exports the queued spans for at most flushTimeout, and stops e. It does nothing if e is nil.
+// Close exports the queued spans and stops e. It waits at most flushTimeout for the export. It does nothing if e is nil.
 func (e *Exporter) Close() {
 	if e == nil {
 		return
@@ -198,8 +198,8 @@ func (c countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 	return nil
 }
 
-// partlyRejected returns the number of rejected spans, if err is OTLP's partial success. The SDK keeps that error's
-// type internal, so only its text has the number.
+// partlyRejected returns the number of rejected spans if err reports that the collector accepted only part of a batch.
+// It parses the error's text, because the SDK does not export the error's type.
 func partlyRejected(err error) (n int, ok bool) {
 	text, ok := strings.CutPrefix(err.Error(), "traces export: OTLP partial success: ")
 	_, scanErr := fmt.Sscanf(text[strings.LastIndexByte(text, '(')+1:], "%d spans rejected)", &n)

@@ -35,7 +35,8 @@ type opened struct {
 	registry *prometheus.Registry
 }
 
-// open opens an exporter with only the given variables, as NAME=VALUE. A leading _ stands for OTEL_EXPORTER_OTLP_.
+// open clears all OTEL_ variables, sets the given variables, and opens an exporter. Each variable has the form
+// NAME=VALUE. A leading _ in a name stands for OTEL_EXPORTER_OTLP_.
 func open(t *testing.T, flag string, variables ...string) (x opened) {
 	t.Helper()
 	for _, v := range os.Environ() {
@@ -170,7 +171,7 @@ func TestWrongVariablesWithADefaultAreIgnored(t *testing.T) {
 
 func TestSamplers(t *testing.T) {
 	url := otlptest.Start(t).URL
-	for sampler, want := range map[string]string{ // whether a packet is traced if its traceparent is sampled, unsampled, malformed or missing
+	for sampler, want := range map[string]string{ // each value says whether a packet is traced if its traceparent is sampled, unsampled, malformed or missing
 		"parentbased_always_on":      "true false false true",
 		"parentbased_always_off":     "true false false false",
 		"parentbased_traceidratio 0": "true false false false",

@@ -31,7 +31,7 @@ type settings struct {
 	timeout         time.Duration // the timeout of one export request
 }
 
-// maxQueue bounds OTEL_BSP_MAX_QUEUE_SIZE. A span takes up to about 3 KiB.
+// maxQueue is the largest value allowed for OTEL_BSP_MAX_QUEUE_SIZE. Each queued span uses up to about 3 KiB.
 const maxQueue = 1 << 18
 
 // environment reads variables. An invalid value causes only a warning, because it may be meant for another program. The

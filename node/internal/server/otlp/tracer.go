@@ -60,8 +60,8 @@ func (t *tracer) Follow(p *wire.Packet) *timing.Packet {
 	return traced(p, traceparent, false)
 }
 
-// Begin implements timing.Tracer. It starts no trace while the queue is half full, so that overload produces fewer
-// complete traces instead of many incomplete traces.
+// Begin implements timing.Tracer. It starts a trace only while the queue is less than half full. Under overload there
+// are then fewer traces, but those traces are complete.
 func (t *tracer) Begin(p *wire.Packet) *timing.Packet {
 	id := newTraceID()
 	if !t.samples(context.Background(), id) || !t.hasRoom((t.e.settings.queue+1)/2) {
@@ -106,7 +106,7 @@ func (t *tracer) Record(s *timing.Span) {
 	span.End(trace.WithTimestamp(s.End))
 }
 
-// failureOf returns a span's error.type, or "". A settlement with the outcome retry is no error, because the worker's span records that failure.
+// failureOf returns a span's error.type, or "". The outcome "retry" does not count as an error, because the worker's span records that failure.
 func failureOf(s *timing.Span) string {
 	if s.Outcome == timing.Dead || s.Outcome == timing.Expired {
 		return string(s.Outcome)

@@ -1,6 +1,6 @@
-// Package usage exports a node's use of CPU, memory, disk and network with their limits (host.go), and
-// its headroom (headroom.go). It omits what Prometheus's process and Go collectors already export. The same
-// measurements decide how much the node compresses (pack_share.go).
+// Package usage exports how much CPU, memory, disk and network a node uses, and the limits of these resources
+// (host.go). It also exports the node's headroom (headroom.go). These metrics complement Prometheus's process and Go
+// collectors. The same measurements decide how much the node compresses (pack_share.go).
 //
 // Everything is read on demand: the package has no goroutine, and no other code maintains counters for it.
 package usage

@@ -15,8 +15,8 @@ const (
 	packInterval = 100 * time.Millisecond
 	packStep     = 1.0 / 8
 	busyCPU      = 0.7
-	// fullLog is the log fill ratio above which disk space matters more than CPU. A backlog is then growing, and
-	// copying it to the state would soon cost more than compressing it.
+	// If the log is fuller than the ratio fullLog, disk space matters more than CPU. A backlog is then growing, and copying
+	// it to the state would soon cost more than compressing it.
 	fullLog = 0.5
 )
 
@@ -37,7 +37,7 @@ func NewPackShare(cfg Config, logFill func() float64) *PackShare {
 	return &PackShare{meter: meter, logFill: logFill, last: meter.window.newer}
 }
 
-// Share returns the share of the compressible bytes to compress, from 0 to 1.
+// Share returns which fraction of the compressible bytes should be compressed, from 0 to 1.
 func (s *PackShare) Share() float64 {
 	if s.mu.TryLock() {
 		if time.Since(s.last.at) >= packInterval {

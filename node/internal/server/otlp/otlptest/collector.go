@@ -41,7 +41,7 @@ type Collector struct {
 	last  *http.Request
 }
 
-// New returns a Collector that is closed when the test ends. Call Start or StartTLS.
+// New returns a Collector that is closed when the test ends. The caller must start it by calling Start or StartTLS.
 func New(t testing.TB) *Collector {
 	c, calls := &Collector{}, grpc.NewServer()
 	collectorpb.RegisterTraceServiceServer(calls, c)
