@@ -1,12 +1,12 @@
-"""Tasks a second of one Celery application over Waystation and over Redis, in one run.
+"""Measures how many tasks per second one Celery application runs with Waystation and with Redis.
 
     WAYSTATION_BIN=/path/to/waystation python benchmarks/celery_rate.py
 
 It needs the package `redis` and the program redis-server, and starts the servers on loopback. By default, Waystation
-syncs each task to disk before `delay` returns, and Redis does not. So each also runs with the other's promise.
+syncs each task to disk before `delay` returns, and Redis does not. So both are measured with and without that wait.
 
-The columns are: one process sends while no worker runs; a prefork worker works off that backlog; and from the first
-`delay` to the last task, with one sender and with several.
+The first column measures one sender while no worker runs. The second measures a prefork worker that processes this
+backlog. The other columns measure from the first `delay` to the last task, with one sender and with several senders.
 """
 
 import argparse

@@ -15,14 +15,14 @@ export function checkIterable(field: string, value: unknown, ways: symbol[]): vo
   throw invalid(field, `must be an array or another iterable of packets, not ${isBytes(value) ? "bytes" : typeName(value)}`);
 }
 
-/** Returns value if it is a number from min to max. */
+/** Returns `value` if it is a number from `min` to `max`, and throws otherwise. */
 export function checkNumber(field: string, value: unknown, min: number, max: number): number {
   if (typeof value === "number" && value >= min && value <= max) return value;
   const range = max === Infinity ? `of at least ${min}` : `from ${min} to ${max}`;
   throw invalid(field, `must be a number ${range}, not ${typeof value === "number" ? value : typeName(value)}`);
 }
 
-/** Returns value if it is a whole number from min to max. */
+/** Returns `value` if it is an integer from `min` to `max`, and throws otherwise. */
 export function checkInteger(field: string, value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): number {
   const n = checkNumber(field, value, min, max);
   if (!Number.isInteger(n)) throw invalid(field, `must be a whole number, not ${n}`);
@@ -37,7 +37,7 @@ export function checkFlag(field: string, value: unknown): boolean {
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-/** Returns value if it is a string that UTF-8 can represent in at most maxBytes. */
+/** Returns `value` if it is a valid Unicode string of at most `maxBytes` bytes in UTF-8, and throws otherwise. */
 export function checkText(field: string, value: unknown, maxBytes: number): string {
   if (typeof value !== "string") throw invalid(field, `must be a string, not ${typeName(value)}`);
   if (LONE_SURROGATE.test(value)) throw invalid(field, "is not valid Unicode: it has half of a surrogate pair");
@@ -45,7 +45,7 @@ export function checkText(field: string, value: unknown, maxBytes: number): stri
   return value;
 }
 
-/** The size of well-formed text in UTF-8. */
+/** Returns the number of bytes that the text has in UTF-8. The text must be valid Unicode. */
 export function utf8Length(text: string): number {
   let bytes = text.length;
   for (let i = 0; i < text.length; i++) {

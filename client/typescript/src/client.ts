@@ -25,11 +25,11 @@ import type { AcrossHandler, BatchHandler, Handler } from "./work/packet.js";
 import { Workers } from "./work/work.js";
 
 export interface ClientOptions extends AccessOptions, CompressionOptions, TracingOptions {
-  /** How long a publish or another call keeps trying. Default: 60 s. `Infinity` never gives up. */
+  /** How long a publish or another call keeps trying. Default: 60 s. Pass `Infinity` to retry without a limit. */
   timeoutMs?: number | undefined;
   /**
-   * A stable name for this publisher. Its first publish fences every earlier process with the name. That does not
-   * deduplicate across restarts: a packet's `id` does. Default: a random name.
+   * A stable name for this publisher. Its first publish fences every earlier process that uses the same name. The name does not
+   * deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
    */
   producer?: string | undefined;
   /** The window is full once this many packets wait for their receipts. Default: 4,096. */
@@ -40,7 +40,7 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
 
 export interface PublishOptions extends PacketOptions, CallOptions {}
 
-/** A packet of a batch: its content alone, or with its options. */
+/** A packet of a batch. It is either just the content, or an object that has the content and the options. */
 export type BatchItem = Content | (PacketOptions & { content: Content });
 
 /** A packet of `publishMany`. */
@@ -72,7 +72,7 @@ export class Client {
   /** @internal */
   protected static readonly platform: Platform = webPlatform;
 
-  /** Groups, repositories, dead letters, namespaces, schedules, keys and the cluster: one method for each route of the API. */
+  /** Manages groups, repositories, dead letters, namespaces, schedules, keys and the cluster. It has one method for each route of the API. */
   readonly admin: Admin;
   readonly #connection: Connection;
   readonly #compression: Compression;
@@ -110,8 +110,8 @@ export class Client {
 
   /**
    * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined, and a repository's packets
-   * are stored in the order of the calls, each once. The content is copied at once. Failures are retried for `timeoutMs`.
-   * After an OutcomeUnknownError, or an abort, the packet may be stored. After any other error it is not.
+   * are stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
+   * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
    */
   publish(repo: string, content: Content, options: PublishOptions = NO_OPTIONS): Promise<Receipt> {
     return new Promise((resolve, reject) => {
@@ -151,10 +151,10 @@ export class Client {
   }
 
   /**
-   * Publishes all packets of a source, to any repositories, and resolves with their number once all are durable. It reads the
-   * source as the window has room, and is the fastest way to publish. If a packet fails, no later one of its repository is
-   * accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies
-   * to each packet.
+   * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way to publish.
+   * The packets may belong to different repositories, and are read only while the window has room. If a packet fails, no later packet
+   * of its repository is accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError.
+   * `timeoutMs` applies to each packet.
    */
   async publishMany(packets: Iterable<RepoPacket> | AsyncIterable<RepoPacket>, options: PublishManyOptions = {}): Promise<number> {
     checkCall(options, PUBLISH_MANY_OPTIONS);
@@ -167,7 +167,7 @@ export class Client {
     return publishMany(this.#publisher, this.#window, packets, encode, options);
   }
 
-  /** Whether the window is full. `publish` still queues packets then, so a loop should wait for `room`. */
+  /** Whether the window is full. `publish` still queues packets then, so a loop that publishes should await `room()`. */
   get full(): boolean {
     return this.#window.full;
   }
@@ -200,7 +200,7 @@ export class Client {
    * Returns a packet's state in a group, and its result. It waits up to `waitMs` while the packet is pending. It rejects with
    * a NotFoundError if there is no such packet or group.
    *
-   * @param packet A number is a sequence, and a string is an id.
+   * @param packet The packet's sequence (a number) or its id (a string).
    */
   async result(repo: string, packet: number | string, options: GroupOptions & { waitMs?: number | undefined }): Promise<Result> {
     checkGroupCall(options, RESULT_OPTIONS);
@@ -216,7 +216,7 @@ export class Client {
     yield* follow(this.#connection, resultPath(repo, packet, options.group, "/output"), options);
   }
 
-  /** Withdraws a packet from all groups that have not settled it, or from one. If it is too late, `cancelled` is false. */
+  /** Withdraws a packet from `options.group`, or by default from all groups that have not settled it. If it is too late, `cancelled` is false. */
   async cancel(repo: string, packet: number | string, options: Partial<GroupOptions> = {}): Promise<CancelPacketResponse> {
     checkCall(options, GROUP_OPTIONS);
     const { group, ...rest } = options;
@@ -224,7 +224,7 @@ export class Client {
     return this.admin.cancelPacket(repo, packet, { group }, rest);
   }
 
-  /** Iterates over a group's dead letters. `admin` redrives and discards them. */
+  /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
   async *deadLetters(group: string, options: Omit<ListDeadLettersRequest, "cursor"> & CallOptions = {}): AsyncGenerator<DeadLetter, void> {
     const { signal, timeoutMs, ...filter } = options;
     let cursor: string | undefined;
@@ -255,8 +255,8 @@ export class Client {
   }
 
   /**
-   * Drains the workers, sends the queued packets, and ends all other calls. Packets that have no receipt after `timeoutMs`
-   * fail. A program need not call this, unless it ends with `process.exit`.
+   * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after `timeoutMs`.
+   * A program needs to call this only if it ends with `process.exit`.
    */
   async close(options: Pick<CallOptions, "timeoutMs"> = {}): Promise<void> {
     checkOptions(options, CLOSE_OPTIONS);

@@ -3,9 +3,9 @@ import type { Codec, Platform } from "./net/platform.js";
 import type { ContentEncoding } from "./wire/packet.js";
 
 export interface CompressionOptions {
-  /** Compresses content of 1 KiB or more. Workers of all languages read gzip. Default: none. */
+  /** The format in which content of 1 KiB or more is compressed. The clients for all languages can read gzip. Default: no compression. */
   compression?: "gzip" | "zstd" | undefined;
-  /** An implementation of zstd, for runtimes without one. Node.js has one from 22.15 on. */
+  /** An implementation of zstd. It is needed only if the runtime lacks zstd, as Node.js does before version 22.15. */
   zstd?: Codec | undefined;
 }
 
@@ -26,7 +26,7 @@ export class Compression {
     }
   }
 
-  /** Compresses with `encoding`, which must be set. */
+  /** Compresses the content. Call this only if `this.encoding` is set. */
   compress(content: Uint8Array): Uint8Array | Promise<Uint8Array> {
     return this.codecs[this.encoding!]!.compress!(content);
   }

@@ -15,14 +15,14 @@ export interface PoolOptions {
 export type PooledHandler = (input: Packet | Packet[]) => Promise<unknown>;
 
 /**
- * Runs a module's handler in worker threads, one for each concurrent call. A thread is ended and replaced at the time
- * limit, even in an endless loop. A relative path counts from the working directory.
+ * Runs a module's handler in worker threads. Each concurrent call gets its own thread. At the time limit, the thread is ended and
+ * replaced, even if it is in an endless loop. A relative path is resolved from the working directory.
  */
 export function threads(module: string | URL, options: PoolOptions = {}): PooledHandler {
   return pooled(startThread, module, options);
 }
 
-/** Like `threads`, but with child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
+/** Like `threads`, but uses child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
 export function processes(module: string | URL, options: PoolOptions = {}): PooledHandler {
   return pooled(startProcess, module, options);
 }

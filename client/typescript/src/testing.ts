@@ -60,7 +60,7 @@ class TemporaryNode {
     return this.#child?.pid;
   }
 
-  /** Returns a client that is closed with the node. It ignores the key, namespace and TLS settings of the environment. */
+  /** Returns a client that is closed when `stop` is called. It ignores the key, namespace and TLS settings of the environment. */
   client(options: ClientOptions = {}): Client {
     const client = new Client(this.address, { key: "", namespace: "", tls: this.address.startsWith("https:"), ...options });
     this.#clients.push(client);
@@ -96,7 +96,7 @@ class TemporaryNode {
     await this.start();
   }
 
-  /** Closes the clients of `client()`, ends the node and deletes its data. */
+  /** Closes the clients that `client()` has returned, ends the node and deletes its data. */
   async stop(): Promise<void> {
     await Promise.allSettled(this.#clients.splice(0).map((client) => client.close({ timeoutMs: 5000 })));
     await this.kill();

@@ -15,7 +15,7 @@ export function unref(timer: unknown): void {
   (timer as { unref?: () => void }).unref?.();
 }
 
-/** Waits, or rejects with the reason of the first signal that aborts. */
+/** Resolves after `ms` milliseconds. If a signal aborts before then, it rejects with that signal's reason. */
 export function sleep(ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {

@@ -1,4 +1,4 @@
-// The set-up of most tests: a namespace in a cluster of three nodes with keys and TLS, which has been restarted.
+// Gives most tests a namespace in a three-node cluster. The cluster uses keys and TLS, and has been restarted.
 // The service in systemtest/production runs the nodes.
 import assert from "node:assert/strict";
 import { after, before } from "node:test";

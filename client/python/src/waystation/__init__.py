@@ -1,4 +1,4 @@
-"""The client library of Waystation, a replicated message queue with order for each repository."""
+"""The client library of Waystation. Waystation is a replicated message queue that keeps each repository in order."""
 
 from ._async_client import AsyncClient
 from ._client import Client

@@ -20,7 +20,7 @@ from .admin import AsyncAdmin, CancelPacketResponse, DeadLetter
 class AsyncClient(AsyncWorkMethods):
     """The asyncio version of Client. See Client for the details of each method.
 
-    It belongs to no event loop, so several loops may use it, in turn or in threads.
+    The client is not bound to an event loop. Several loops may use it, one after another or in different threads.
     """
 
     async def __aenter__(self) -> Self:
@@ -47,7 +47,7 @@ class AsyncClient(AsyncWorkMethods):
     async def publish_nowait(
         self, repo: str, content: Content, *, timeout: float | None = None, **options: Unpack[PacketOptions]
     ) -> Pending:
-        """Queue a packet, and wait only while the window is full. Await the returned Pending for the receipt."""
+        """Queue a packet. This waits only if the window is full. To get the receipt, await the returned Pending."""
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
         if admission := packet._window.admit(packet):
             try:
@@ -60,7 +60,7 @@ class AsyncClient(AsyncWorkMethods):
     async def publish_batch(
         self, repo: str, packets: Iterable[BatchPacket], *, timeout: float | None = None
     ) -> list[Receipt]:
-        """Publish contents, or pairs of content and options, and wait until all are stored."""
+        """Publish packets, and wait until all are stored. Each item is a content or a (content, options) pair."""
         return await run_async(self._publish_batch(*self._prepare_batch(repo, packets), timeout))
 
     async def publish_many(self, packets: Iterable[BulkPacket], *, timeout: float | None = None) -> int:
@@ -100,7 +100,7 @@ class AsyncClient(AsyncWorkMethods):
         yield event
 
     async def cancel(self, repo: str, packet: int | str, *, group: str | None = None) -> CancelPacketResponse:
-        """Withdraw a packet from one group or from all."""
+        """Withdraw a packet from `group`, or from all groups if no group is given."""
         return await self.admin.cancel_packet(repo, packet, group=group)
 
     async def dead_letters(

@@ -48,16 +48,16 @@ class BaseClient:
 
         address: the HTTP addresses of nodes, as a list or separated by commas. The default is WAYSTATION_ADDR, or
             else 127.0.0.1:7401. The client finds the other nodes by itself.
-        key, key_file: the default is WAYSTATION_KEY or WAYSTATION_KEY_FILE. The file is read again when in use.
+        key, key_file: the default is WAYSTATION_KEY or WAYSTATION_KEY_FILE. The client rereads the file regularly.
         namespace: the default is WAYSTATION_NAMESPACE, or else the key's namespace.
-        tls: the default follows the WAYSTATION_TLS* variables. TLS is on for https://, or if a key leaves this host.
+        tls: the default comes from WAYSTATION_TLS*. TLS is used for https://, and to send a key to another host.
         producer: a stable name. From the first publish on, it fences other processes that publish under that name.
-            A child of fork uses a random name.
+            A forked child process uses a random name instead.
         compression: "gzip" or "zstd". Content of 1 KiB or more is compressed if that saves an eighth of its size.
         timeout: the seconds for which a blocking method retries, or None for no limit.
         window, window_bytes: how many packets, and how many bytes, may wait for their receipts.
-        tracing: True makes spans with OpenTelemetry's global TracerProvider; or pass a provider. It needs the extra
-            `otel`.
+        tracing: pass an OpenTelemetry TracerProvider to create spans, or True to use the global provider. The package
+            must be installed with the extra `otel`.
         """
         settings = Settings(address, key=key, key_file=key_file, namespace=namespace, tls=tls)
         if compression:
@@ -113,7 +113,7 @@ class BaseClient:
         return send.pending(self._publishers.get().window, repo, id, data, unordered)
 
     def _prepare_batch(self, repo: str, packets: Iterable[BatchPacket]) -> tuple[list[Pending], WaystationError | None]:
-        """Return the packets that precede the first invalid packet, and the error of the invalid packet."""
+        """Prepare packets until one is invalid. Return the prepared packets, and the error if there was one."""
         if isinstance(packets, str | bytes):
             raise InvalidArgumentError("is one content: pass a list", field="packets")
         prepared = []
@@ -157,7 +157,7 @@ class BaseClient:
     def _call(
         self, repo: str, content: Content, group: str, timeout: float | None, options: Mapping[str, Any]
     ) -> Coroutine[Any, Any, _results.Result]:
-        """Return the coroutine of a call. The span starts before the coroutine, while the caller's span is current."""
+        """Return the coroutine that implements `call`. Its span starts here, where the caller's span is current."""
         if self._tracing is None:
             return self._send_call(repo, content, group, timeout, options)
         send = self._tracing.send(repo, content := to_bytes(content), options)

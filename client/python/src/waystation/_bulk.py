@@ -50,7 +50,7 @@ class Bulk:
                     yield from self._send(track)
             except Exception as error:  # a packet is invalid or the iterable failed; earlier packets are still sent
                 interruption = error
-            for track in [*range(_TRACKS)] * 2:  # the first round sends the last bundles, and the second awaits them
+            for track in [*range(_TRACKS)] * 2:  # two rounds: first send the last bundles, then wait for them
                 yield from self._send(track)
         finally:
             for job, _ in self._in_flight.values():

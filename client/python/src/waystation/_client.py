@@ -20,7 +20,7 @@ from .admin import Admin, CancelPacketResponse, DeadLetter
 class Client(WorkMethods):
     """A client of one cluster. Threads may share it, and it keeps working after a fork.
 
-    Durations are in seconds. A `packet` argument is a sequence if it is an int, and an id if it is a str.
+    Durations are in seconds. The argument `packet` is either a packet's sequence (int) or its id (str).
     Refusals are subclasses of WaystationError.
     """
 
@@ -55,8 +55,8 @@ class Client(WorkMethods):
     ) -> Pending:
         """Queue a packet. The packets of a repository are stored in the order of the calls, and each only once.
 
-        This blocks only while the window is full, and raises WindowFullError after `timeout`, or else the client's
-        timeout. A queued packet is retried until the client is closed.
+        This blocks only while the window is full. It raises WindowFullError after `timeout` seconds (default: the
+        client's timeout). A queued packet is retried until the client is closed.
         """
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
         if admission := packet._window.admit(packet):
@@ -70,7 +70,7 @@ class Client(WorkMethods):
     def publish_batch(
         self, repo: str, packets: Iterable[BatchPacket], *, timeout: float | None = None
     ) -> list[Receipt]:
-        """Publish contents, or pairs of content and options, and block until all are stored.
+        """Publish packets, and block until all are stored. Each item is a content or a (content, options) pair.
 
         If a packet is refused, no later ordered packet is stored. The error's `receipts` cover the earlier packets.
         """
@@ -79,10 +79,10 @@ class Client(WorkMethods):
     def publish_many(self, packets: Iterable[BulkPacket], *, timeout: float | None = None) -> int:
         """Publish (repo, content) or (repo, content, options) tuples, and return their number once all are stored.
 
-        This is the fastest way. The iterable is read as the window permits, and a request starts only when it is full
-        or the iterable ends. `timeout` applies to each request. After a failure, the iterable is not read further, and
-        no later packet of the same repository is stored. UnsentError then lists each packet that was read and has no
-        receipt.
+        This is the fastest way to publish. The iterable is read while the window has room. A request is sent only when
+        it is full or the iterable ends. `timeout` applies to each request. After a failure, the iterable is not read
+        further, and no later packet of the same repository is stored. UnsentError then lists each packet that was read
+        and has no receipt.
         """
         check_may_block()
         bulk = Bulk(self, self._limit(timeout))
@@ -94,13 +94,13 @@ class Client(WorkMethods):
     def flush(self, timeout: float | None = None) -> None:
         """Block until each currently queued packet is stored or has failed.
 
-        Raises UnsentError for failed packets whose Pending the program has not looked at. After TimeoutError, the
+        Raises UnsentError if a packet has failed and the program has not read its outcome. After TimeoutError, the
         remaining packets stay queued.
         """
         run(self._flush(timeout))
 
     def close(self, timeout: float | None = None) -> None:
-        """Send the queued packets and close the connections. Raises UnsentError like `flush`, or if packets remain."""
+        """Flush, then close the connections. Raises UnsentError if `flush` would, or if packets remain unsent."""
         run(self._close(timeout))
 
     def call(
@@ -108,9 +108,9 @@ class Client(WorkMethods):
     ) -> Result:
         """Publish a packet, and block until a worker of `group` has processed it.
 
-        Raises NoResultError if it becomes a dead letter, is cancelled or is superseded, and TimeoutError after
-        `timeout`, which has no default. Repeating a call with the same id returns the stored result. The packet is
-        not guaranteed to be stored after packets that are still queued.
+        Raises NoResultError if the packet becomes a dead letter, is cancelled or is superseded. If `timeout` is set,
+        TimeoutError is raised after that time. Repeating a call with the same id returns the stored result. The packet
+        may overtake packets that are still queued.
         """
         return run(self._call(repo, content, group, timeout, options))
 
@@ -129,7 +129,7 @@ class Client(WorkMethods):
         yield event
 
     def cancel(self, repo: str, packet: int | str, *, group: str | None = None) -> CancelPacketResponse:
-        """Withdraw a packet from one group or from all. Raises TooLateError if it is already settled."""
+        """Withdraw a packet from `group` (default: all groups). Raises TooLateError if it is already settled."""
         return self.admin.cancel_packet(repo, packet, group=group)
 
     def dead_letters(

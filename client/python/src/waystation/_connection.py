@@ -25,7 +25,7 @@ _TICK = 0.25
 
 
 class Connection(asyncio.Protocol):
-    """Carries one request at a time. After `send`, every failure is an OutcomeUnknownError."""
+    """A connection that carries one request at a time. Any failure after `send` is an OutcomeUnknownError."""
 
     _transport: asyncio.Transport
 
@@ -171,7 +171,7 @@ async def _connect_to(address: str, target: Any, tls: ssl.SSLContext | None) -> 
                 lambda: Connection(address), sock=sock, ssl=tls, server_hostname=name
             )
     except BaseException:
-        if connected:  # asyncio closes the socket; closing it here, while it is registered, would break `select`
+        if connected:  # leave the closing to asyncio, because closing a registered socket would break `select`
             with contextlib.suppress(OSError):
                 sock.shutdown(socket.SHUT_RDWR)
         else:

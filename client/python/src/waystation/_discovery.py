@@ -1,4 +1,4 @@
-"""Finds the other nodes of a cluster, so that a client with one address survives the loss of that node.
+"""Finds the other nodes of a cluster, so that a client that was given one address survives the loss of that node.
 
 Behind a NAT, an advertised address is unreachable or belongs to another cluster. So an address is used only after
 the node there has reported the same cluster id. After a failure, the address is checked again.
@@ -60,7 +60,7 @@ class Discovery:
         self._next_refresh = min(self._next_refresh, time.monotonic() + _RETRY_INTERVAL)
 
     def learn_routes(self, address: str, routes: Any) -> None:
-        """Learn addresses from the Routes in a publish answer, which is cheaper than a cluster description."""
+        """Take addresses from the Routes of a publish response. That is cheaper than requesting /v1/cluster."""
         self._publishes, self._next_refresh = True, time.monotonic() + _REFRESH_INTERVAL
         self._learn(address, routes.cluster_id, [node.http for node in routes.nodes])
 
@@ -91,7 +91,7 @@ class Discovery:
             self._addresses.remove(address)
 
     async def _describe(self, address: str) -> tuple[str, list[str]]:
-        """Return the id of a node's cluster and the addresses in it, or empty values."""
+        """Ask a node for its cluster's id and node addresses. If that fails, return empty values."""
         if (ask := self._ask()) is None:
             return "", []
         try:

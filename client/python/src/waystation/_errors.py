@@ -10,7 +10,7 @@ _RETRIABLE = frozenset({"RESOURCE_EXHAUSTED", "UNAVAILABLE", "UNKNOWN", "GAP", "
 
 
 class WaystationError(Exception):
-    """A refusal by a node or by the client's own checks, or a node that cannot be reached.
+    """Raised if a node or the client's own checks refuse a request, or if no node can be reached.
 
     `message` has the cause and, where possible, the remedy. `field` names the field at fault, or is empty.
     `retry_after` is the delay in seconds that the node asked for, or 0.
@@ -116,7 +116,7 @@ class UnsentError(WaystationError):
 
 
 class NoResultError(WaystationError):
-    """The packet of a call is a dead letter, was cancelled or was superseded. `result` has the details."""
+    """Raised by `call` if its packet became a dead letter, was cancelled or was superseded. See `result`."""
 
     code = "NO_RESULT"
     result: Any = None

@@ -15,11 +15,11 @@ from ._lane import MAX_IN_FLIGHT, Entry, Lane
 from ._proto import varint
 from ._window import Pending, Window
 
-TARGET_BYTES = 768 << 10  # leaves room for the packets' positions below 1 MiB, a common limit of proxies
+TARGET_BYTES = 768 << 10  # even with positions added, a request stays below 1 MiB, which many proxies require
 
 
 class Frame:
-    """A PublishStreamRequest under construction, and the lanes whose packets are in it."""
+    """Builds a PublishStreamRequest, and records which lanes its packets come from."""
 
     def __init__(self, producer: str) -> None:
         self.parts: list[tuple[Lane, list[Entry]]] = []
@@ -46,13 +46,13 @@ class Frame:
 
 
 class Bundle:
-    """Encoded packets of `publish_many` that fit one request."""
+    """A set of encoded packets from `publish_many` that is small enough for one request."""
 
     def __init__(self) -> None:
         self.repos: list[str] = []
         self.packets: list[bytes] = []
         self.size = 0
-        self.prepared: dict[int, Pending] = {}  # the packets with options, by their index
+        self.prepared: dict[int, Pending] = {}  # the packets that have options, keyed by index
 
     def pendings(self, window: Window) -> list[Pending]:
         """Return a Pending for each packet. A repository's packets form a batch, which stops at its first failure."""
@@ -68,7 +68,7 @@ class Bundle:
 
 
 class BundleFrame(Frame):
-    """The frame for a bundle's first try. Its packets have positions, but only `expand` adds them to their lanes."""
+    """The frame in which a bundle is first sent. Its packets are not in their lanes until `expand` is called."""
 
     def __init__(self, producer: str, bundle: Bundle, lanes: list[Lane]) -> None:
         """`lanes` lists the lane of each packet. Each lane must be idle and have an epoch."""
@@ -85,7 +85,7 @@ class BundleFrame(Frame):
             chunks += (_header(len(data) + len(position)), data, position)
 
     def expand(self, window: Window) -> None:
-        """Add the packets to their lanes and to the window, in the same state as packets of an ordinary Frame."""
+        """Add the packets to their lanes and to the window, as if they had been sent in an ordinary Frame."""
         if self.pendings or self.stored:
             return
         self.pendings = self._bundle.pendings(window)

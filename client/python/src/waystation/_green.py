@@ -1,6 +1,6 @@
-"""The IO thread under gevent and eventlet, where it is a greenlet in the application's own thread.
+"""Supports gevent and eventlet. They turn the IO thread into a greenlet that runs in the application's own thread.
 
-Asyncio records the running loop for each real thread. Other greenlets would see ours there, so Django would refuse
+Asyncio records one running loop for each real thread. If other greenlets saw the client's loop, Django would refuse
 their queries and `asyncio.run` would not start. The loop is therefore recorded only while its own greenlet runs.
 
 A real thread cannot be used, because the IO thread shares locks with callers, and eventlet's locks fail across threads.
@@ -30,7 +30,7 @@ def run_loop(loop: asyncio.AbstractEventLoop, selector: selectors.BaseSelector) 
 class _Switcher:
     """Swaps asyncio's running loop and task whenever control enters or leaves the greenlet that created this object.
 
-    Most switches happen in `select`. A greenlet tracer catches the others, such as at a lock. The tracer is removed
+    Most switches happen in `select`. A greenlet tracer detects the rest, such as waits for a lock. It is removed
     during `select`, so that it does not slow the application's own switches.
     """
 

@@ -1,6 +1,6 @@
-"""HTTP/1.1 for a client, without IO: the head of a request, and a parser of responses.
+"""Formats HTTP/1.1 request heads and parses responses. This module does no IO.
 
-The standard library has no asynchronous client, and the others would be dependencies. A node's answers need only
+The standard library has no asynchronous HTTP client, and any other would add a dependency. A node's answers need only
 this small part of the protocol.
 """
 
@@ -121,7 +121,7 @@ class ResponseParser:
 
 
 class EventParser:
-    """Parses server-sent events. `last_id` belongs to the last complete event."""
+    """Parses server-sent events. `last_id` is the id of the last complete event."""
 
     def __init__(self, last_id: str = "") -> None:
         self.last_id = last_id

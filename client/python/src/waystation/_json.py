@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 from ._errors import InvalidArgumentError
 
-# For each object, the kinds of the keys that need a conversion. A kind is "int64", "duration", "time", "bytes" or the
-# name of an object. "{}" before it stands for a map of such values. A list has the kind of its elements.
+# Maps an object's name to the keys that need a conversion, and each key to its kind: "int64", "duration", "time",
+# "bytes" or an object's name. The prefix "{}" means a map of such values. A list has the kind of its elements.
 Shapes = Mapping[str, Mapping[str, str]]
 
 _SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}

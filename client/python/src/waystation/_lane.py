@@ -1,6 +1,6 @@
-"""The order of one producer's packets for one repository. There is no IO, clock or thread here.
+"""Keeps one producer's packets for one repository in order. There is no IO, clock or thread here.
 
-A lane sends the head of its queue in one request, and nothing more until that request is answered or lost. `take`
+A lane sends its oldest packets in one request, and then waits until that request is answered or lost. `take`
 gives each packet its position when it is first sent. The node accepts positions only in order, and answers a
 repeated one with the original receipt. So after any failure the lane can resend everything that has no receipt.
 
@@ -51,7 +51,7 @@ class Entry:
             self._lane.has_withdrawn = True
 
 
-# A packet that has left its lane, and the node's result or a WaystationError.
+# A pair of a packet that has left its lane and its outcome. The outcome is the node's result or a WaystationError.
 Ended = tuple[Any, Any]
 
 
@@ -80,7 +80,7 @@ class Lane:
         self.hash: tuple[int, int] | None = None
 
     def take(self, count: int, size: int, *, at_least_one: bool) -> tuple[list[Entry], int]:
-        """Return the next packets to send, at most `count` packets and `size` bytes, and the unused byte count."""
+        """Select at most `count` packets and `size` bytes to send. Return the packets and the rest of `size`."""
         entries = [e for e in self.entries if e._doubts] if self.needs_epoch else self.entries
         last = (entries[0]._sequence or self.next) + MAX_IN_FLIGHT - 1
         taken: list[Entry] = []

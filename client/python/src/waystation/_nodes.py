@@ -2,7 +2,7 @@
 
 Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
 without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second, while
-another node, the witness, does answer. Without a witness, the fault may be in the client's own network.
+another node does answer. That other node is the witness. Without one, the client's own network may be at fault.
 
 There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
 for the Go client.
@@ -97,7 +97,7 @@ class Prober(Protocol):
 
 
 class Nodes:
-    """The nodes at a transport's addresses."""
+    """Tracks the state of each node whose address the transport knows."""
 
     def __init__(self, addresses: list[str]) -> None:
         self._addresses = addresses
@@ -110,7 +110,7 @@ class Nodes:
         return self._nodes[address]
 
     def pick(self) -> str:
-        """Return the first near address that has never failed, or else the one whose last failure is the oldest."""
+        """Return the address of a near node. Prefer a node that has never failed, or that failed longest ago."""
         if len(self._addresses) == 1:
             return self._addresses[0]
         answering = [at for at in self._addresses if self[at].state is not _State.DOWN and not self[at].overdue]
@@ -128,7 +128,7 @@ class Nodes:
         return [address for address, round_trip in in_order.items() if round_trip <= limit], limit
 
     async def measure(self, transport: Prober) -> None:
-        """Wait until the first probes allow `pick` to choose."""
+        """Wait until enough probes are answered for `pick` to choose a node."""
         while len(self._addresses) > 1 and not transport.closed:
             states = [self[address].state for address in self._addresses]
             self._measured_at = min(self._measured_at, monotonic() + _MAX_MEASURING_TIME)

@@ -15,8 +15,8 @@ Content = bytes | bytearray | memoryview | str
 
 _MAX_CONTENT = 8 << 20
 _MAX_REPO = 512
-_MAX_OVERHEAD = 60 << 10  # a node allows 64 KiB for all fields other than the content, including the position
-_MAX_DURATION = 315_576_000_000  # seconds, as in google.protobuf.Duration
+_MAX_OVERHEAD = 60 << 10  # a node allows 64 KiB besides the content, and the position needs a part of that
+_MAX_DURATION = 315_576_000_000  # the most seconds that a google.protobuf.Duration can hold
 _COMPRESS_FROM = 1024
 _PRIORITIES = {"normal": 0, "high": 1, "low": 2}
 _PLAIN_OPTIONS = {"id": "packet_id"} | {
@@ -68,7 +68,7 @@ def random_name() -> str:
 
 
 def to_bytes(content: Content, field: str = "content") -> bytes:
-    """Return text as UTF-8, and a copy of a mutable buffer."""
+    """Convert content to bytes. Text is encoded as UTF-8, and a mutable buffer is copied."""
     if isinstance(content, str):
         try:
             return content.encode()

@@ -1,4 +1,4 @@
-"""The protobuf messages of the wire, built from the descriptor that `make generate` writes.
+"""The protocol's message classes. They are built from the protobuf descriptor that `make generate` writes.
 
 Generated `_pb2` modules tie a package to one range of protobuf versions, and their global pool would clash with an
 application that has compiled waystation.proto itself. A private pool has neither problem.
@@ -20,7 +20,7 @@ _pool.AddSerializedFile(resources.files(__package__).joinpath("_descriptor.binpb
 
 
 def message(name: str) -> Any:
-    """Return the class of a message of waystation.proto."""
+    """Return the Python class for the named message in waystation.proto."""
     return message_factory.GetMessageClass(_pool.FindMessageTypeByName("waystation.v1." + name))
 
 

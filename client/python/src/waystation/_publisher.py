@@ -110,7 +110,7 @@ class Publisher:
         return [(packet.repo, packet.id, error) for packet in packets if (error := packet.exception())]
 
     def _claim(self, bundle: Bundle) -> BundleFrame | None:
-        """Return a frame for a bundle, unless its packets need the queues of their lanes, or their own receipts."""
+        """Build a frame that sends the bundle directly. Return None if its packets must be handled one by one."""
         if self.window.closed or any(p._unordered or p._traced for p in bundle.prepared.values()):
             return None
         self._take_new()
@@ -236,9 +236,9 @@ class Publisher:
         if lane.entries and lane.awaits_epoch:
             if not self._stable or self._epoch > lane.epoch:
                 lane.set_epoch(max(self._epoch, lane.epoch + 1))
-            # A fenced lane means that another process has the name, unless this client is requesting a new epoch.
+            # Unless this client is requesting a new epoch itself, only another process can have fenced the lane.
             elif self._fenced or (lane.fenced and not self._epoch_waiters):
-                self._fenced = True  # final, because a new epoch would fence the process that now has the name
+                self._fenced = True  # stay fenced, because a new epoch would fence the other process
                 message = f"another process opened the producer name {self._producer!r}: give each its own name"
                 self.window.finish(lane.fail(FencedError(message, field="position.producer")))
             else:

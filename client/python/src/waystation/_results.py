@@ -53,8 +53,8 @@ class Result:
 class OutputEvent:
     """One step of a packet's live output.
 
-    "attempt" starts a new attempt: discard the earlier output. "output" has the next `data`. "truncated" means
-    that the attempt's output may lack its end. "outcome" is the last event, and has the `result`.
+    The event "attempt" tells the reader to discard earlier output. An "output" event has the next `data`. "truncated"
+    means that the end of the attempt's output may be missing. "outcome" is the last event, and has the `result`.
     """
 
     kind: Literal["attempt", "output", "truncated", "outcome"]
@@ -106,7 +106,7 @@ async def get_result(
 
 
 async def call(transport: Transport, packet: Any, group: str, wait: float | None, timeout: float | None) -> Result:
-    """Publish a packet that has an id, and wait for its result for `wait` seconds."""
+    """Publish a packet, and wait up to `wait` seconds for its result. The packet must have an id."""
     body = json_format.MessageToDict(packet, preserving_proto_field_name=True)
     path = path_of("/v1/repos/{}/call", packet.repo_id, group=group, wait_ms=round(_MAX_WAIT * 1000))
     try:
@@ -143,7 +143,7 @@ class Follower:
         self._attempt, self._truncated = 0, False
 
     async def next(self) -> OutputEvent:
-        """Wait for the next event. Gives up once no node has answered for the client's timeout."""
+        """Wait for the next event. Fail if no node answers within the client's timeout."""
         failures, failing_since = 0, 0.0
         while True:
             try:

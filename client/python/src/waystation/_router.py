@@ -1,4 +1,4 @@
-"""Chooses the node for a repository's packets: its partition's leader if that is reachable, and else any node."""
+"""Chooses the node that gets a repository's packets. It prefers the partition's leader if that is reachable."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Router:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._cluster, self._seed = "", 0
-        self._leaders: list[tuple[int, str]] = []  # the term and the node's id, for each partition
+        self._leaders: list[tuple[int, str]] = []  # for each partition, the leader's term and node id
         self._addresses: dict[str, str] = {}
         self._next_request: dict[str, float] = {}
 

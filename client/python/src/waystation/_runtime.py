@@ -113,7 +113,7 @@ class PerProcess(Generic[T]):
         return made[1]
 
     def peek(self) -> T | None:
-        """Return the value if this process has made it."""
+        """Return the value if this process has already created it, and otherwise return None."""
         made = self._made
         return made[1] if made is not None and made[0].pid == os.getpid() else None
 
@@ -129,7 +129,7 @@ def submit(coroutine: Coroutine[Any, Any, T]) -> concurrent.futures.Future[T]:
 
 
 class Job(Generic[T]):
-    """A coroutine on the IO thread, for a caller that Ctrl-C may interrupt at any point.
+    """Runs a coroutine on the IO thread. It is safe even if Ctrl-C interrupts the waiting caller at any point.
 
     A concurrent.futures.Future is unsafe here: Ctrl-C can leave its lock held, which would block the IO thread.
     """
@@ -165,7 +165,7 @@ class Job(Generic[T]):
 
 
 def acquire(lock: threading.Lock, timeout: float | None) -> bool:
-    """Acquire a lock with repeated short waits, because a signal that arrives just before a wait is handled late."""
+    """Acquire a lock. Wait in short steps, because a signal that arrives just before a wait does not interrupt it."""
     deadline = math.inf if timeout is None else time.monotonic() + timeout
     while not lock.acquire(timeout=min(max(deadline - time.monotonic(), 0), _SIGNAL_INTERVAL)):
         if time.monotonic() >= deadline:

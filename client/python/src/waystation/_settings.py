@@ -25,7 +25,7 @@ _KEY_REREAD_INTERVAL = 1.0
 class TLS:
     """PEM files for TLS. They are read again when they change, so a renewal needs no restart.
 
-    `ca` has the authorities to trust; without it the system's are trusted. `cert` and `key` are a client certificate.
+    `ca` replaces the system's trusted authorities. `cert` and `key` are a client certificate and its private key.
     """
 
     ca: StrPath | None = None
@@ -73,7 +73,7 @@ class Settings:
             self.tls_for(self.addresses[0])
 
     def headers(self) -> dict[str, str]:
-        """Return the headers of every request."""
+        """Return the headers that every request must carry."""
         if self._key_file and time.monotonic() - self._key_read_at > _KEY_REREAD_INTERVAL:
             self._key_read_at = time.monotonic()
             if os.path.isfile(self._key_file):  # a pipe can be read only once
@@ -102,7 +102,7 @@ class Settings:
             if self._context is None or version != self._context_version:
                 self._context, self._context_version = _load_tls(files), version
         except OSError as error:
-            if self._context is None:  # an existing context stays in use, because the files may be in mid-update
+            if self._context is None:  # otherwise keep the old context, as the files may be partly updated
                 raise InvalidArgumentError(f"load {files}: {error}", field="tls") from None
         return self._context
 

@@ -1,4 +1,4 @@
-"""Spans for OpenTelemetry. Only a client with `tracing` imports this module, and with it the OpenTelemetry API.
+"""Creates OpenTelemetry spans. This module and the OpenTelemetry API are imported only if `tracing` is set.
 
 A client makes the spans `send` and `process`, and the nodes make those in between. The packet's traceparent joins
 them. docs/operate/tracing.md lists the names and attributes, which all clients share.
@@ -28,7 +28,7 @@ _W3C = TraceContextTextMapPropagator()  # used instead of the global propagator,
 
 
 class Tracing:
-    """A client's tracer. `provider` is True for the global provider."""
+    """A client's tracer. If `provider` is True, the global provider is used."""
 
     def __init__(self, provider: object) -> None:
         if provider is not True and not isinstance(provider, trace.TracerProvider):
@@ -46,7 +46,7 @@ class Tracing:
         return WorkerTracing(self, group, name)
 
     def flush(self) -> None:
-        """Export the finished spans, in a process that ends without running the SDK's exit hook."""
+        """Export the finished spans now. A process must call this if it will not run the SDK's exit hook."""
         if force_flush := getattr(self._provider or trace.get_tracer_provider(), "force_flush", None):
             force_flush(_FLUSH_TIMEOUT_MS)
 
@@ -116,7 +116,7 @@ class WorkerTracing:
 
     @contextlib.contextmanager
     def process(self, packets: list[Packet]) -> Iterator[Verdicts]:
-        """Run a `with` block in a handler call's span. The block must add the call's verdicts to the yielded list."""
+        """Wrap a `with` block in the span of a handler call. The caller must add its verdicts to the yielded list."""
         span = self._start(packets)
         own = _traceparent_of(span) if len(packets) == 1 else None
         for packet in packets:
@@ -160,7 +160,7 @@ def _present(attributes: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _extract(traceparent: object) -> Context:
-    """Return a context that contains only a traceparent's span, or an empty context if the traceparent is invalid."""
+    """Return a new context with the span that the traceparent names. It is empty if the traceparent is invalid."""
     return _W3C.extract({"traceparent": str(traceparent)}, Context())
 
 

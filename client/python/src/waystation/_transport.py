@@ -41,7 +41,7 @@ _SILENT = "it has stopped answering, while other nodes answer"
 
 
 def path_of(template: str, *names: str | int, **query: object) -> str:
-    """Fill the {} of a path with escaped names, and add the parameters that are not None."""
+    """Replace each {} in `template` with an escaped name, and append the query parameters that are not None."""
     if "" in names:
         raise InvalidArgumentError(f"a name in {template} is empty")
     path = template.format(*(quote(str(name), safe="").replace(".", "%2E") for name in names))
@@ -207,7 +207,7 @@ class Transport:
         return {*self._connecting.values(), *(connection.address for connection in self._busy if connection.node)}
 
     def hang_up(self, address: str) -> None:
-        """End the requests to a silent node."""
+        """Abort all requests to a node that has stopped answering."""
         self.failed(address)
         for connection in [*(c for c in self._busy if c.node), *(c for c, _ in self._idle.get(address, ()))]:
             if connection.address == address:
@@ -217,7 +217,7 @@ class Transport:
                 limit.reschedule(0)
 
     async def probe(self, address: str, timeout: float) -> tuple[int, float]:
-        """Return the status of a node's /readyz, and the response time in seconds, excluding the time to connect."""
+        """Request a node's /readyz. Return the status, and the seconds that the answer took after connecting."""
         connection = self._take_idle(address) or await self._connect(address)
         began = time.monotonic()
         self._start(connection, None, request_head("GET", "/readyz", {"Host": address}), b"")
@@ -290,7 +290,7 @@ class Transport:
             awaited.discard(connection)
 
     async def _watch(self, address: str, awaited: set[Connection]) -> None:
-        """End the requests that wait for a paused or unreachable node. A node that is only slow passes the probe."""
+        """Probe a node while its requests are slow. If the probe fails too, abort those requests."""
         try:
             while awaited:
                 responses = {connection: connection.response for connection in awaited}

@@ -31,7 +31,7 @@ Failure = tuple[str, str, WaystationError]  # a packet's repository, id and erro
 
 
 class Pending(Entry):
-    """A packet that waits for its receipt. Block with `result`, or await it in any event loop.
+    """A packet that waits for its receipt. To get the receipt, call `result`, or await this object in any event loop.
 
     It is lighter than a concurrent.futures.Future, whose lock and condition would cost more than the rest of a publish.
     """
@@ -72,7 +72,7 @@ class Pending(Entry):
     def add_done_callback(self, callback: Callable[[Pending], object]) -> None:
         """Call `callback` with this object once it is done.
 
-        Unless it is done already, the call is made on the client's IO thread, so it must not block.
+        The callback must not block, because it runs on the client's IO thread unless the packet is already done.
         """
         self._seen = True
         context = copy_context()
@@ -170,7 +170,7 @@ class Window:
         return None
 
     def adopt(self, packets: list[Pending]) -> None:
-        """Add packets that are already in their lanes to the window, even if they exceed its limits."""
+        """Count packets in the window even if they exceed its limits. They must already be in their lanes."""
         with self.lock:
             self._inside.update(dict.fromkeys(packets))
             self._size += sum(len(packet._data) for packet in packets)

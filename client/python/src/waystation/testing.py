@@ -56,7 +56,7 @@ class TemporaryNode:
         return Client(self.address, **{"key": "", "namespace": "", "tls": False, **options})
 
     def async_client(self, **options: Any) -> AsyncClient:
-        """Like `client`, for asyncio."""
+        """Like `client`, but return an AsyncClient."""
         return AsyncClient(self.address, **{"key": "", "namespace": "", "tls": False, **options})
 
     def start(self) -> None:
@@ -82,7 +82,7 @@ class TemporaryNode:
             time.sleep(0.01)
 
     def stop(self, *, kill: bool = False) -> None:
-        """Stop the node and keep its data. With `kill`, it ends at once, as in a crash."""
+        """Stop the node and keep its data. If `kill` is true, the node ends at once, as in a crash."""
         process, self._process = self._process, None
         if process is None:
             return
@@ -99,7 +99,7 @@ class TemporaryNode:
         self.start()
 
     def close(self) -> None:
-        """End the node and delete its data. In a child of fork, this does nothing."""
+        """End the node and delete its data. In a forked child process, this does nothing."""
         if self._folder is not None and os.getpid() == self._owner:
             self.stop(kill=True)
             shutil.rmtree(self._folder, ignore_errors=True)
@@ -112,7 +112,7 @@ class TemporaryNode:
         return self._process.pid
 
     def log(self) -> str:
-        """Return what the node has logged so far."""
+        """Return the node's log output so far."""
         return (self._folder / "log").read_text(errors="replace") if self._folder else ""
 
     def _is_ready(self) -> bool:

@@ -60,7 +60,7 @@ class Site:
         return process
 
     def kill(self, process):
-        """End a worker and its pool at once."""
+        """Kill a worker together with the processes of its pool."""
         if process.returncode is None:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)

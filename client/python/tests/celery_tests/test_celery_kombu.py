@@ -1,4 +1,4 @@
-"""The transport and the backend by themselves, without a worker."""
+"""Tests of the transport and the result backend that need no Celery worker."""
 
 import random
 import re

@@ -1,4 +1,4 @@
-"""Outages of all nodes that last longer than the application's timeouts."""
+"""Tests in which all nodes are down for longer than the application's timeouts."""
 
 import contextlib
 import functools
@@ -18,7 +18,7 @@ WAIT = 60
 
 
 class Workflows:
-    """Four workflows, whose first tasks end when `gate` is created."""
+    """Starts four workflows. The first task of each workflow blocks until the file `gate` exists."""
 
     def __init__(self, site, gate):
         def held(label, name="note_late"):
@@ -53,7 +53,7 @@ def test_running_tasks_wait_for_the_cluster(team, nodes, tmp_path):
 
 
 def test_a_producer_that_has_given_up_sends_again(team, nodes):
-    """This matters for Celery beat, which never replaces its producer."""
+    """A producer must stay usable after a failure, because Celery beat never replaces its producer."""
     with Connection(team.url, connect_timeout=0.5) as connection:
         producer = connection.Producer()
 

@@ -1,4 +1,4 @@
-"""OpenTelemetry's own instrumentation of Celery."""
+"""Tests that the transport works with OpenTelemetry's own instrumentation of Celery."""
 
 from opentelemetry.instrumentation.celery import CeleryInstrumentor
 from opentelemetry.sdk.trace import TracerProvider

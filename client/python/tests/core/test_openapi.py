@@ -1,4 +1,4 @@
-"""A client that openapi-python-client generates from the node's OpenAPI file."""
+"""Tests a client that the tool openapi-python-client generates from the node's OpenAPI file."""
 
 import importlib
 import io

@@ -1,4 +1,4 @@
-"""Forks, exits and Ctrl-C, each in a program of its own."""
+"""Tests how the client handles forks, exits and Ctrl-C. Each test runs a separate program."""
 
 import signal
 import subprocess

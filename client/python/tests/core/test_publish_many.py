@@ -124,7 +124,7 @@ def test_closing_the_client_ends_a_call_without_a_timeout(nowhere):
     relay = Client(nowhere, timeout=None, window=8)
 
     def packets():
-        yield from [("r", "")] * 2  # the second packet makes the client send the first
+        yield from [("r", "")] * 2  # the client sends the first packet when it reads the second
         threading.Thread(target=lambda: relay.close(0.05)).start()
 
     with pytest.raises((UnsentError, ClosedError)):

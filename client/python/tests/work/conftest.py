@@ -66,7 +66,7 @@ class Queue:
         return self.http("GET", "/v1/groups/g/dead")["dead"]
 
     def pull(self, wait_ms=10_000):
-        """Pull the available packets as another worker, and return them as (repository, sequence, attempt)."""
+        """Act as another worker and pull the available packets. Return (repository, sequence, attempt) tuples."""
         answer = self.http("POST", "/v1/groups/g/pull", {"max": 1000, "wait_ms": wait_ms})
         return sorted((d["repo_id"], int(d["sequence"]), d["attempt"]) for d in answer["deliveries"])
 
@@ -127,7 +127,7 @@ class Queue:
 
 @pytest.fixture
 def queue(request, tmp_path):
-    """A Queue in the shared cluster, or on a private node if the test also uses the fixture `waystation_node`."""
+    """Provide a Queue. It is in the shared cluster, unless the test also uses the fixture `waystation_node`."""
     own = "waystation_node" in request.fixturenames
     queue = Queue(User([request.getfixturevalue("waystation_node").address]) if own else Team(), tmp_path)
     yield queue

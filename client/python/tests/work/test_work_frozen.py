@@ -1,4 +1,4 @@
-"""A frozen process loses its packets, and a busy one keeps them."""
+"""Tests that a frozen worker loses its packets, and that a busy worker keeps its packets."""
 
 import contextlib
 import os

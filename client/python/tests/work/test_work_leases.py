@@ -1,4 +1,4 @@
-"""Renewal, time limits, reconnects, read-ahead and the circuit breaker."""
+"""Tests of lease renewal, time limits, reconnects, read-ahead and the circuit breaker."""
 
 import os
 import signal

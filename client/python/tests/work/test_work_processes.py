@@ -1,4 +1,4 @@
-"""Handlers in child processes, and workers after a fork."""
+"""Tests of handlers that run in child processes, and of workers that run after a fork."""
 
 import os
 import signal

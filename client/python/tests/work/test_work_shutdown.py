@@ -1,4 +1,4 @@
-"""Signals and drains. No packet may be charged an attempt."""
+"""Tests that no packet loses an attempt when a worker gets a signal or drains."""
 
 import os
 import signal

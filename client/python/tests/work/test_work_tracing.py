@@ -1,4 +1,4 @@
-"""Spans of senders and workers, with the real SDK and a node that does not trace."""
+"""Tests the spans of senders and workers with the real OpenTelemetry SDK. The node itself creates no spans."""
 
 import asyncio
 import json

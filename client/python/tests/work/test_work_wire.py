@@ -1,4 +1,4 @@
-"""Responses that a real node sends rarely or never."""
+"""Tests how a worker handles responses that a real node sends rarely or never."""
 
 import random
 from types import SimpleNamespace

@@ -12,7 +12,7 @@ export interface Request {
   method: "GET" | "POST" | "DELETE";
   /** The escaped path, including the query. */
   path: string;
-  /** Bytes are sent as protobuf, and an object as JSON. */
+  /** A Uint8Array is sent as protobuf. Any other object is sent as JSON. */
   body?: Uint8Array | object | undefined;
   headers?: Record<string, string>;
   signal?: AbortSignal | undefined;
@@ -26,7 +26,7 @@ export interface Request {
 
 /** Options that end a call early. */
 export interface CallOptions {
-  /** Makes the call reject with the signal's reason. A request that was already sent may still take effect. */
+  /** If this signal aborts, the call rejects with the signal's reason. A request that was already sent may still take effect. */
   signal?: AbortSignal | undefined;
   /** How long to keep trying. Default: the client's `timeoutMs`. */
   timeoutMs?: number | undefined;
@@ -65,7 +65,7 @@ export class Connection {
     this.transport = platform.transport(settings.certificates);
   }
 
-  /** Aborts with a ClosedError when the client is closed. */
+  /** A signal that aborts with a ClosedError when the client is closed. */
   get closed(): AbortSignal {
     return this.closing.signal;
   }
@@ -79,7 +79,7 @@ export class Connection {
     return this.nodes.pick(this.current % this.addresses.length);
   }
 
-  /** Moves on to the next node, unless another request has done so already. */
+  /** Records that an address has failed, and switches to the next node unless another request has already switched. */
   failed(address: string): void {
     if (address === this.address) this.current = (this.addresses.indexOf(address) + 1) % this.addresses.length;
     this.nodes.avoid(address);
@@ -91,7 +91,7 @@ export class Connection {
       await readAll(body, MAX_ANSWER);
       return status === PROBE.accept ? "unready" : "serving";
     } catch (error) {
-      // An HTTP refusal still counts as serving, because a proxy may block only the probe's route.
+      // The node counts as serving even after an HTTP error status, because a proxy may block only the probe's route.
       return error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
     }
   }
@@ -103,7 +103,7 @@ export class Connection {
     if (this.addresses.push(address) > given + MAX_ADDRESSES) this.addresses.splice(given, 1);
   }
 
-  /** Returns the full form of an address that the node at `from` has advertised, or undefined if this client cannot use the address. */
+  /** Adds the scheme to an address that the node at `from` has advertised. Returns undefined if this client cannot use the address. */
   advertised(host: string, from: string): string | undefined {
     try {
       const address = this.settings.origin(`${new URL(from).protocol}//${host}`);
@@ -114,7 +114,7 @@ export class Connection {
     }
   }
 
-  /** Adds the cluster's other nodes in the background, unless that was done recently. */
+  /** Finds the cluster's other nodes in the background, and adds their addresses. It does nothing if it ran recently. */
   discover(): void {
     if (performance.now() < this.discoverAt) return;
     this.discoverAt = performance.now() + DISCOVERY_INTERVAL_MS;
@@ -250,7 +250,7 @@ export class Connection {
   json<T>(request: Request, options: RetryOptions = {}): Promise<T> {
     const { signal = request.signal, repeatable = request.method === "GET" } = options;
     return this.retry({ ...options, signal, repeatable }, (address, leftMs) => {
-      // A request that cannot be retried at another node waits for the whole remaining time.
+      // If the request cannot be retried at another node, wait for this node until the call's timeout.
       const silenceMs = request.silenceMs ?? Math.min(leftMs, repeatable ? SILENCE_MS : Infinity);
       return this.jsonAt<T>(address, { ...request, signal, silenceMs });
     });

@@ -20,7 +20,7 @@ export interface Encoded {
   send: Send | undefined;
 }
 
-/** Checks, compresses and encodes packets. The result shares no memory with the arguments, so callers may reuse theirs. */
+/** Checks, compresses and encodes packets. The result shares no memory with the arguments, so callers may reuse their buffers. */
 export class Encoder {
   private slab = new Writer(0);
 
@@ -45,7 +45,7 @@ export class Encoder {
 
   private compressAndWrite(repo: string, content: Content, options: PacketOptions): Encoded["bytes"] {
     const { encoding } = this.compression;
-    // Content with idByContent is not compressed, so that its id does not depend on the sender's compression setting.
+    // If `idByContent` is set, the content is not compressed, so that the id does not depend on the sender's compression setting.
     if (!encoding || content.length < MIN_COMPRESSED || options.idByContent || (options.contentEncoding ?? "identity") !== "identity") {
       return this.write(repo, content, options);
     }

@@ -1,9 +1,9 @@
-// A lane decides, for one repository, which packets are sent next and under which positions, and what an answer means for
-// them. It has no clock and no IO.
+// A lane is the queue of one repository. It selects the next packets to send, assigns their positions, and processes the node's
+// answers. It has no clock and no IO.
 //
 // The node accepts a producer's positions only in order, and answers a repeated position with the original receipt. So
 // after any failure the lane resends from its oldest packet, without knowing what arrived. Requests on different
-// connections can overtake each other, so a lane has at most one request in flight: each `take` needs its `answer`.
+// connections can overtake each other, so a lane has at most one request in flight. The caller must call `answer` after each `take`.
 //
 // A packet gets its position when it is first sent, and a position is never used for another packet. If a numbered
 // packet ends without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets are
@@ -13,7 +13,7 @@ import { errorOf } from "../errors.js";
 import { MAX_OVERHEAD, type Outgoing, type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
 
-/** The node remembers the receipts of this many positions of a producer and repository. */
+/** For each producer and repository, the node remembers the receipts of this many positions. */
 export const MAX_IN_FLIGHT = 1024;
 const MIN_IN_FLIGHT = 16;
 
@@ -24,13 +24,13 @@ export interface Entry extends Outgoing {
   epoch: number;
   position: number;
   inFlight: boolean;
-  /** An earlier try may have been accepted, or may still be on its way. */
+  /** Whether an earlier try may have been accepted, or may still be on its way to the node. */
   maybeAccepted: boolean;
   /** Whether the caller has received a receipt or an error. An ended entry stays in the lane while later packets depend on its position. */
   ended: boolean;
 }
 
-/** Receives the outcome of each entry that has not ended. It must set `ended`. */
+/** A callback that receives an entry's outcome, unless the entry has already ended. The callback must set `entry.ended`. */
 export type Finish<E> = (entry: E, receipt: Receipt | undefined, error?: Error) => void;
 
 export class Lane<E extends Entry> {
@@ -41,7 +41,7 @@ export class Lane<E extends Entry> {
   refusal: Refusal | undefined;
   /** The longest delay that the last answer asked for. */
   askedMs = 0;
-  /** The node knows a higher epoch of the producer. */
+  /** Whether the node has refused this lane's epoch because it knows a higher epoch of the producer. */
   fenced = false;
   private hole: boolean;
   private next = 1;
@@ -76,7 +76,7 @@ export class Lane<E extends Entry> {
     for (const entry of this.entries) entry.position = 0;
   }
 
-  /** Appends as many packets to a frame as fit, and returns their size. An empty frame accepts a packet of any size. */
+  /** Appends packets to a frame while they fit, and returns their total size. An empty frame accepts a packet of any size. */
   take(frame: E[], maxPackets: number, maxBytes: number): number {
     const start = frame.length;
     let bytes = 0;

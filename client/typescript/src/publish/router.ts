@@ -1,5 +1,5 @@
-// The router sends each repository to the leader of its partition, which saves a hop. Any node forwards, so that is only
-// an optimisation. An address is used for a leader once the node there has identified itself. Behind a NAT, where the
+// The router sends each repository's packets to the partition's leader. That only saves a hop, because any node can forward
+// packets. A leader's address is used only after the node at that address has identified itself. Behind a NAT, where the
 // advertised addresses are not reachable, the client therefore keeps using the configured addresses.
 import type { Connection, Request } from "../net/connection.js";
 import { backoffMs } from "../timing.js";
@@ -7,7 +7,7 @@ import { toBytes } from "../wire/bytes.js";
 import { readAnswer, type Routes } from "../wire/publish.js";
 import { xxhash64 } from "./xxhash.js";
 
-/** A repository, and the cache of its hash. */
+/** A repository and its cached partition. The partition is valid while `layout` equals the router's layout. */
 export interface Routed {
   /** The repository's name, or "" for a packet that may go to any node. */
   readonly repo: string;
@@ -28,7 +28,7 @@ const REFRESH_MS = 1000;
 const PROBE_INTERVAL_MS = 250;
 
 export class Router {
-  /** Changes whenever repositories may need another address. */
+  /** A counter that changes whenever the address for a repository may have changed. */
   version = 0;
   private readonly targets = new Map<string, Target>();
   private readonly addressOfNode = new Map<string, string>();
@@ -62,7 +62,7 @@ export class Router {
 
   /** Records the routes that the node at `address` has sent. */
   learn(address: string, routes: Routes): void {
-    // Only configured addresses may change the cluster id. From this network, an advertised address may lead to another cluster.
+    // Accept a new cluster id only from a configured address. In the client's network, an advertised address may lead to another cluster.
     const given = this.connection.settings.addresses.includes(address);
     if (routes.clusterId !== this.clusterId && !given) {
       this.failed(address);
@@ -92,7 +92,7 @@ export class Router {
     this.probe((target) => target !== this.targets.get(address));
   }
 
-  /** Keeps the leader with the higher term for each partition, because a node may report outdated leaders. */
+  /** For each partition, keeps the leader that has the higher term, because a node may report outdated leaders. */
   private mergeLeaders(routes: Routes): void {
     const layout = `${routes.clusterId} ${routes.hashSeed} ${routes.partitions.length}`;
     if (layout !== this.layout) {

@@ -15,7 +15,7 @@ const MAX_SPARE_BYTES = 3 << 20;
 /** Sends frames, and converts each answer or failure into one result for each packet. */
 export class Sender {
   readonly router: Router;
-  /** The most packets in a frame. It shrinks if a node's settings or a proxy refuse a frame as too large. */
+  /** The maximum number of packets in a frame. It shrinks if a node or a proxy refuses a frame because of its size. */
   maxPackets = MAX_IN_FLIGHT;
   /** The number of timeouts since the last answer. Each one doubles the next timeout, because the network may just be slow. */
   private unanswered = 0;

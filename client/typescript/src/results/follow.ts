@@ -9,19 +9,19 @@ import { resultOf, type Result, type ResultJson } from "./result.js";
 
 /** One event of a packet's live output. An attempt's number is reused if that attempt did not count against the limit. */
 export type OutputEvent =
-  /** An attempt's output begins. Discard the output before it. */
+  /** The output of a new attempt begins. The reader should discard all earlier output. */
   | { type: "attempt"; attempt: number }
   /** The next bytes. If the worker writes text, no character is split between two events. */
   | { type: "output"; attempt: number; data: Uint8Array; text: string }
-  /** The attempt's output may lack its end. */
+  /** The end of the attempt's output may be missing. */
   | { type: "truncated"; attempt: number }
-  /** The last event. A packet that is dead, cancelled or superseded is an outcome, not an error. */
+  /** The last event. It is also sent if the packet is dead, cancelled or superseded; no error is thrown in those cases. */
   | { type: "outcome"; attempt: number; result: Result };
 
 /** The timeout for a silent stream. The node sends a heartbeat every 15 s. */
 const SILENCE_MS = 25_000;
 
-/** Reads the events at a path. After a failure it continues at any node, from the last event, so each byte arrives once. */
+/** Reads the events at a URL path. After a failure, it connects to any node and resumes after the last event, so each byte arrives once. */
 export async function* follow(connection: Connection, path: string, options: CallOptions): AsyncGenerator<OutputEvent, void> {
   const { signal } = options;
   let lastId = "";

@@ -17,7 +17,7 @@ export function formatTraceparent(span: SpanContext | undefined): string | undef
   return text !== undefined && TRACEPARENT.test(text) ? text : undefined;
 }
 
-/** Returns a context with only the given span, or an empty one. */
+/** Returns a context that contains only the given span. If `span` is undefined, the context is empty. */
 export function contextOf(api: OpenTelemetry, span: SpanContext | undefined): Context {
   return span === undefined ? api.ROOT_CONTEXT : api.trace.setSpanContext(api.ROOT_CONTEXT, span);
 }

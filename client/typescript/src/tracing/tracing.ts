@@ -15,13 +15,13 @@ const ID = "messaging.message.id";
 const SEQUENCE = "messaging.waystation.sequence";
 
 export interface TracingOptions {
-  /** Turns on spans. Pass the module "@opentelemetry/api". */
+  /** To turn tracing on, pass the module "@opentelemetry/api". */
   tracing?: OpenTelemetry | undefined;
   /** The provider to use instead of the global provider. It needs the option `tracing`. */
   tracerProvider?: TracerProvider | undefined;
 }
 
-/** Returns undefined if tracing is off. */
+/** Checks the tracing options, and returns the client's Tracing. Returns undefined if tracing is off. */
 export function configureTracing({ tracing, tracerProvider }: TracingOptions): Tracing | undefined {
   if (tracing === undefined && tracerProvider === undefined) return undefined;
   if (!isOpenTelemetry(tracing)) throw invalid("tracing", `must be the module from \`import * as otel from "@opentelemetry/api"\`, not ${typeName(tracing)}`);
@@ -33,7 +33,7 @@ export function configureTracing({ tracing, tracerProvider }: TracingOptions): T
 export class Tracing {
   constructor(private readonly api: OpenTelemetry, private readonly tracer: Tracer) {}
 
-  /** Starts the span of one packet's publishing. The content must have been checked. */
+  /** Starts the span for publishing one packet. The caller must validate the content first. */
   send(repo: string, content: Content, options: PacketOptions): Send {
     const attributes = { ...common("send", repo), ...ofPacket(options.id, options.kind, content) };
     const active = this.api.context.active();
@@ -47,7 +47,7 @@ export class Tracing {
     return new Send(this.tracer.startSpan("send", { kind: CLIENT, attributes, links: linkTo(origin) }, parent), options);
   }
 
-  /** Returns a handler that runs each call of `handler` inside its span. */
+  /** Wraps `handler` so that each call runs inside a new span. */
   wrap<Input extends Packet | Packet[]>(handler: (input: Input) => unknown, config: WorkConfig): (input: Input) => unknown {
     // Read the active span now, because handler calls later run in the context of an unrelated socket or timer.
     const ambient = this.activeSpan();
@@ -84,7 +84,7 @@ export class Tracing {
   }
 }
 
-/** The span of one packet's publishing. */
+/** The span that covers the publishing of one packet. */
 export class Send {
   /** @param options The options with which the packet must be sent. */
   constructor(private readonly span: Span, readonly options: PacketOptions) {}

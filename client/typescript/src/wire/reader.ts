@@ -11,7 +11,7 @@ export function malformed(what: string): WaystationError {
 }
 
 /**
- * Reads one protobuf message. Call `next` for each field's number, and then one method for its value, or `skip`.
+ * Reads one protobuf message. For each field, call `next` to get its number. Then either read its value with one method, or call `skip`.
  * Malformed input throws an OutcomeUnknownError.
  */
 export class Reader {

@@ -20,7 +20,7 @@ export class Breaker {
   generation = 0;
   private state: BreakerState = "closed";
   private openUntil = 0;
-  /** Consecutive failures while closed, and successes while half-open. */
+  /** While the breaker is closed, this counts consecutive failures. While it is half-open, this counts successes. */
   private streak = 0;
   private trialsStarted = 0;
 

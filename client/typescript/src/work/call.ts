@@ -1,6 +1,6 @@
 import type { Delivery } from "./delivery.js";
 
-/** One call of a handler: a packet, or consecutive packets of one repository. */
+/** One call of a handler. It covers one packet, or consecutive packets of one repository. */
 export class Call {
   /** Why the handler should stop. */
   reason: Error | undefined;

@@ -34,7 +34,7 @@ export class Delivery implements BatchPacket, Limited {
   /** When the lease expires, according to the node's clock. */
   leaseExpiresAt = 0;
   redelivered = false;
-  /** The packet uses no credit. */
+  /** Whether this is an extra packet of a large lease. Such a packet uses no credit. */
   extra = false;
 
   finished = false;
@@ -175,7 +175,7 @@ export class Delivery implements BatchPacket, Limited {
     this.result = this.nextPackets = undefined;
   }
 
-  /** Returns a promise if live output is still being sent. */
+  /** If live output is still being sent, returns a promise that resolves when the output is stored or dropped. */
   flushOutput(): Promise<void> | undefined {
     return this.#output?.flush();
   }

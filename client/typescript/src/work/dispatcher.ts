@@ -15,7 +15,7 @@ export type Runner = (call: Call) => unknown;
 export interface DispatcherHost {
   /** Reports whether another handler may start now, without first yielding to the event loop. */
   hasTime(now: number): boolean;
-  /** Schedules the worker to send its pending messages. */
+  /** Asks the worker to send its pending messages soon. */
   wake(): void;
 }
 
@@ -39,7 +39,7 @@ export class Dispatcher {
   unconfirmedReturns = 0;
   /**
    * The lane whose suspect packet is next. That packet may have killed its earlier workers, so it starts
-   * only when nothing else waits here. Otherwise harmless packets would become dead letters with it.
+   * only when no other packet waits in this worker. Otherwise repeated crashes would turn harmless packets into dead letters too.
    */
   isolated: Lane | undefined;
   private isolatedAt = 0;
@@ -211,7 +211,7 @@ export class Dispatcher {
     this.pump(now);
   }
 
-  /** Reports whether a call failed because the worker stops or lost the lease. Its packet is then not charged. */
+  /** Reports whether a call failed because the worker is stopping or has lost the lease. The attempt then does not count. */
   private isInterrupted(call: Call, error: unknown): boolean {
     if (call.reason instanceof LeaseLost) return true;
     if (call.reason !== undefined) return !(call.reason instanceof TimeLimitExceeded);

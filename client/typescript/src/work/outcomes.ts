@@ -11,17 +11,17 @@ function markOf(value: unknown): unknown {
   return typeof value === "object" && value !== null ? (value as { [MARK]?: string })[MARK] : undefined;
 }
 
-/** Reports whether `error` is a `Dead` of any copy of this package. */
+/** Reports whether `error` is a `Dead` error, even if another copy of this package created it. */
 export function isDead(error: unknown): error is Dead {
   return markOf(error) === "Dead";
 }
 
-/** Reports whether `error` is a `Retry` or a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `Retry` or `HoldGroup` error, even if another copy of this package created it. */
 export function isRetry(error: unknown): error is Retry {
   return markOf(error) === "Retry" || isHold(error);
 }
 
-/** Reports whether `error` is a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `HoldGroup` error, even if another copy of this package created it. */
 export function isHold(error: unknown): error is HoldGroup {
   return markOf(error) === "HoldGroup";
 }
@@ -32,9 +32,9 @@ interface ErrorOptions {
 }
 
 export interface RetryOptions extends ErrorOptions {
-  /** The shortest delay, capped at a day. The group's back-off applies if it is longer. */
+  /** The minimum delay before the next attempt. It is capped at one day. If the group's back-off is longer, the back-off applies. */
   afterMs?: number;
-  /** The attempt does not count, because the packet is not at fault. */
+  /** If true, the attempt does not count. Use this when the packet is not at fault. */
   uncharged?: boolean;
   /** The text of the failure, as a dead letter shows it. */
   message?: string;
@@ -42,7 +42,7 @@ export interface RetryOptions extends ErrorOptions {
 
 const RETRY_OPTIONS = new Set(["afterMs", "uncharged", "message", "cause"]);
 
-/** Thrown by a handler: the packet is delivered again later. */
+/** A handler throws this error to have its packet delivered again later. */
 export class Retry extends Error {
   override readonly name: string = "Retry";
   readonly afterMs: number;
@@ -58,7 +58,7 @@ export class Retry extends Error {
   }
 }
 
-/** Thrown by a handler: no worker of the group gets a packet for `afterMs`. The attempt is not charged. */
+/** A handler throws this error to pause deliveries to the whole group for `afterMs`. The attempt does not count. */
 export class HoldGroup extends Retry {
   override readonly name = "HoldGroup";
 
@@ -69,7 +69,7 @@ export class HoldGroup extends Retry {
   }
 }
 
-/** Thrown by a handler: the packet becomes a dead letter at once, even if it has attempts left. */
+/** A handler throws this error to turn its packet into a dead letter at once, even if the packet has attempts left. */
 export class Dead extends Error {
   override readonly name = "Dead";
 
@@ -79,11 +79,11 @@ export class Dead extends Error {
   }
 }
 
-/** The reason of `packet.signal` when the lease has ended. Another worker may have the packet already. */
+/** `packet.signal` aborts with this error when the lease has ended. Another worker may have the packet already. */
 export class LeaseLost extends Error {
   override readonly name = "LeaseLost";
 
-  /** @param revoked A cancel, seek, purge or a newer packet has ended the lease. The attempt does not count. */
+  /** @param revoked True if the lease was ended by a cancellation, a seek, a purge or a newer packet. The attempt then does not count. */
   constructor(
     readonly why: string,
     readonly revoked = false,
@@ -97,7 +97,7 @@ export class LeaseLost extends Error {
   }
 }
 
-/** The reason of `packet.signal` when the handler has run for `timeLimitMs`. The attempt has failed. */
+/** `packet.signal` aborts with this error when the handler has run for `timeLimitMs`. The attempt has failed. */
 export class TimeLimitExceeded extends Error {
   override readonly name = "TimeLimitExceeded";
 
@@ -106,7 +106,7 @@ export class TimeLimitExceeded extends Error {
   }
 }
 
-/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
+/** `packet.signal` aborts with this error when the drain timeout has passed. The packet is released, and the attempt does not count. */
 export class DrainTimedOut extends Error {
   override readonly name = "DrainTimedOut";
 

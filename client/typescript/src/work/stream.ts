@@ -15,7 +15,7 @@ const FRAME_RESPONSE = 0;
 const FRAME_END = 1;
 
 export interface StreamListener {
-  /** A node has answered on an earlier stream. */
+  /** Whether a node has answered on an earlier stream. */
   readonly everServed: boolean;
   onResponse(payload: Uint8Array): void;
   /** Called when the stream becomes idle or ends. */

@@ -7,7 +7,7 @@ import { Client } from "../../src/node.js";
 import { LIMIT, numbers, serve, sharedTeam, storedPackets } from "./support.js";
 
 const team = sharedTeam();
-/** "hello" as a zstd frame with one raw block. */
+/** A zstd frame that holds the text "hello" in one raw block. */
 const ZSTD = Buffer.from("28b52ffd200529000068656c6c6f", "hex");
 
 for (const [name, Variant] of [["node", Client], ["fetch", FetchClient]] as const) {

@@ -1,4 +1,4 @@
-// Runs programs as their own processes, with a fresh build of the package in their node_modules.
+// These tests run programs in separate processes. The programs import a fresh build of the package from their node_modules.
 import assert from "node:assert/strict";
 import { execFile, execFileSync } from "node:child_process";
 import { copyFileSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

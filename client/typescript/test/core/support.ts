@@ -39,7 +39,7 @@ export function numbers(count: number, from = 0): string[] {
   return Array.from({ length: count }, (_, i) => String(from + i));
 }
 
-/** Creates a group that takes the repository of the same name. Its worker runs until the test ends. */
+/** Creates a group that takes only the repository `name`, and runs a worker for that group until the test ends. */
 export async function serve(t: TestContext, relay: Client, name: string, handler: (packet: Packet) => unknown): Promise<void> {
   await relay.admin.createGroup({ name, repos: [name], backoffBaseMs: 10, maxAttempts: 2 });
   const stop = new AbortController();

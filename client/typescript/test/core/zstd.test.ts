@@ -11,7 +11,7 @@ const random = seeded(60);
 
 const decode = (content: Uint8Array, maxBytes = 64 << 20) => Buffer.from(nodePlatform.zstd!.decompress(content, maxBytes) as Uint8Array);
 
-/** Returns frames with all types of block and header. */
+/** Returns zstd frames that together cover all block types and header types. */
 function someFrames(sizes: number[], checksum = random(2)): { plain: Buffer; packed: Buffer }[] {
   return Array.from({ length: 1 + random(4) }, () => {
     if (random(5) === 0) return { plain: Buffer.alloc(0), packed: SKIPPABLE };

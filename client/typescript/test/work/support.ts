@@ -27,7 +27,7 @@ export class Group {
     return `${this.name}/${name}`;
   }
 
-  /** Publishes a packet for each text, or for each object of JSON fields. */
+  /** Publishes packets. Each packet is given either as its text or as an object of JSON fields. */
   async publish(repo: string, ...packets: (string | object)[]): Promise<void> {
     const all = packets.map((packet) => ({ repo_id: this.repo(repo), packet_id: crypto.randomUUID(), ...(typeof packet === "string" ? { text: packet } : packet) }));
     // On a busy machine a leader may change, and then the packets must be sent again.

@@ -1,4 +1,4 @@
-// Spans of senders and workers, with the real SDK and a node that does not trace.
+// Tests the spans of senders and workers with the real OpenTelemetry SDK. The node itself creates no spans.
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -23,7 +23,7 @@ const parentOf = (span: ReadableSpan | undefined): string | undefined => span?.p
 const linksOf = (span: ReadableSpan | undefined): string[] | undefined => span?.links.map((link) => link.context.spanId);
 const failureOf = (span: ReadableSpan | undefined): unknown[] => [span?.status.code, span?.attributes["error.type"], span?.status.message];
 
-/** A group with a client that traces. */
+/** A consumer group, and a client that has tracing turned on. */
 class Traced {
   readonly relay: Client;
   readonly tracer: otel.Tracer;

@@ -58,7 +58,7 @@ class Single:
         return [_reported(packets[0], error)]
 
     def unpack(self, packets: list[Packet]) -> Verdicts | None:
-        """Verify and decompress the contents. Return None on success, or else verdicts that replace the call."""
+        """Verify and decompress the contents. On failure, return verdicts to use instead of calling the handler."""
         for packet in packets:
             try:
                 if not packet._unpacked:

@@ -20,7 +20,7 @@ def crc32c(data: bytes) -> int:
 
 
 def all_match(contents: Iterable[tuple[bytes, int]]) -> bool:
-    """Check many small contents against their CRCs, at a tenth of the cost of checking each.
+    """Check many small contents against their CRCs together. That is ten times as fast as separate checks.
 
     A content with its CRC appended is a multiple of the polynomial, and so is a sum of such values. Each value is
     shifted one bit further than the last, so that equal errors in two contents do not cancel each other.

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Consumer(Session):
-    """A worker without handlers. It renews the leases of all packets that it holds, whether taken or not.
+    """A worker without handlers. It renews the leases of all its packets, even before `take` has returned them.
 
     Only the process that opened it may use it. `take` and the methods below `take` may be called from any thread.
     """
@@ -120,7 +120,7 @@ class Consumer(Session):
         self._conclude(packet, failure(error, packet._cost))
 
     def give_back(self, packet: Packet, *, started: bool = True) -> None:
-        """Release a packet without counting an attempt. With started=False, the group's limits are not charged."""
+        """Release a packet without counting an attempt. The group's limits are charged only if `started` is true."""
         self._conclude(packet, RELEASED if started else UNSTARTED)
 
     def _conclude(self, packet: Packet, verdict: Verdict) -> None:
@@ -135,7 +135,7 @@ class Consumer(Session):
                     self.offer(now)
 
     def set_credit(self, credit: int) -> None:
-        """Set how many packets may be held, including taken packets. 0 pauses, and resuming opens a new stream."""
+        """Set the most packets to hold, including taken ones. Pass 0 to pause. Resuming opens a new stream."""
         credit = min(credit, MAX_CREDIT)
         check_count("credit", credit, 0, MAX_CREDIT)
         with self.lock:

@@ -1,9 +1,9 @@
 """Tracks a worker's leases, their packets, and unanswered settlements. There is no clock, thread or IO here.
 
 - The packets of a repository run one call at a time, in the order of their grant.
-- A failure ends its grant. The remaining packets are dropped, and the node grants them again, uncharged.
+- A failure ends its grant. The remaining packets are dropped, and are granted again without losing an attempt.
 - A grant that is delivered again after a reconnect adds only unknown packets, so nothing runs twice under one lease.
-- A lease is lost only if the node says so, or if there was no stream for its whole length. The worker's own clock
+- A lease is lost only if the node says so, or if the worker was disconnected for the lease's duration. The local clock
   proves nothing, because the node renews the leases of a stalled process.
 - But a packet starts only under a lease that is known to be valid. Otherwise it waits for the answer to a renewal.
 """
@@ -77,8 +77,8 @@ class Ledger:
         self.refused: list[tuple[float, Settlement]] = []  # pairs of resend time and refused settlement
         self.unanswered = 0
         self.round_trip = RoundTrip()
-        # For each repository, the token of the newest grant that failed, was lost or was returned on this stream. Late
-        # deliveries of that grant must not run, because they would overtake an unfinished packet.
+        # Maps each repository to the token of its newest grant that failed, was lost or was returned on this stream.
+        # Late deliveries of that grant must not run, because they would overtake an unfinished packet.
         self._ended: dict[str, int] = {}
 
     def lane_for(self, repo: str, token: int, grant: Grant, now: float, age: float) -> Lane | None:
@@ -220,7 +220,7 @@ class Ledger:
         self.drop_if_unused(lane)
 
     def suspend(self, lane: Lane) -> None:
-        """Like `lose`, for a lease that has probably expired. The lease is regained if the node delivers it again."""
+        """Give up a lease that has probably expired. The lease is regained if the node delivers it again."""
         self.lose(lane, f"no node was reachable for {lane.lease:g} s")
         if not lane.failed:
             lane.may_regain = True

@@ -19,17 +19,17 @@ class WorkMethods(BaseClient):
         The handler's return value is the packet's result: bytes, str, None, or a value for JSON. After an exception,
         the packet is retried: see Retry, Dead and HoldGroup. The worker renews its leases, and reconnects for ever.
 
-        On SIGTERM, Ctrl-C, `stop` or `exit_when_empty`, it drains and returns. It raises a WaystationError if a node
-        refuses it for good, the group is deleted, the client is closed, settlements stay unanswered in the drain,
-        or it is stopped before any node has answered.
+        On SIGTERM, Ctrl-C, `stop` or `exit_when_empty`, the worker drains and the call returns. A WaystationError is
+        raised if a node refuses the worker permanently, the group is deleted, or the client is closed. It is also
+        raised if the drain leaves settlements unanswered, or if the worker is stopped before any node has answered.
         """
         Worker(self, group, Single(handler), options).run()
 
     def work_batch(self, group: str, handler: Callable[[list[Packet]], object], **options: Unpack[WorkOptions]) -> None:
-        """Like `work`, but each call gets up to `max_batch` (32) consecutive packets of one repository.
+        """Like `work`, but each call gets up to `max_batch` (default: 32) consecutive packets of one repository.
 
-        The handler returns None, or a list with each packet's result. If it raises an exception, the first packet
-        that it has not marked with `done` fails, and the later ones are delivered again, uncharged.
+        The handler returns None, or a list with each packet's result. It may mark packets with `done`. If it raises an
+        exception, the first unmarked packet fails. The later packets are delivered again without losing an attempt.
         """
         Worker(self, group, batch_form(handler, options), options).run()
 
@@ -46,14 +46,14 @@ class WorkMethods(BaseClient):
 
         A batch starts when it is full, or `wait` seconds after its first packet arrived. The handler returns None,
         or a list with each packet's result or exception. Raising Retry or HoldGroup settles all packets. After any
-        other exception the handler is called with each half, so that only a packet that fails alone is charged.
+        other exception, each half of the batch is tried again. A packet loses an attempt only if it fails alone.
         """
         Worker(self, group, across_form(handler, size, wait), options).run()
 
 
 class AsyncWorkMethods(BaseClient):
     async def work(self, group: str, handler: Callable[[Packet], object], **options: Unpack[WorkOptions]) -> None:
-        """Like Client.work, for an async handler, which runs on the caller's event loop.
+        """Like Client.work, but the handler is async and runs on the caller's event loop.
 
         Cancelling a packet cancels its handler's task. Cancelling this call drains the worker first.
         """
@@ -62,7 +62,7 @@ class AsyncWorkMethods(BaseClient):
     async def work_batch(
         self, group: str, handler: Callable[[list[Packet]], object], **options: Unpack[WorkOptions]
     ) -> None:
-        """Like Client.work_batch, for an async handler."""
+        """Like Client.work_batch, but the handler is async."""
         await Worker(self, group, batch_form(handler, options), options).run_async()
 
     async def work_across(
@@ -74,5 +74,5 @@ class AsyncWorkMethods(BaseClient):
         wait: float = 0.02,
         **options: Unpack[WorkOptions],
     ) -> None:
-        """Like Client.work_across, for an async handler."""
+        """Like Client.work_across, but the handler is async."""
         await Worker(self, group, across_form(handler, size, wait), options).run_async()

@@ -17,7 +17,7 @@ from .outcomes import Settled
 MAX_CREDIT = 16_384  # the highest credit that a node accepts
 HEARTBEAT = 10.0
 _FLAGS = ("handle_signals", "slow_start", "verify_checksums", "existing_group")
-_MAX_STALL = 4_294_967.0  # seconds; the longest time that fits into 32 bits as milliseconds
+_MAX_STALL = 4_294_967.0  # in seconds; a longer time would overflow a 32-bit count of milliseconds
 
 
 class StopEvent(Protocol):
@@ -28,7 +28,7 @@ class StopEvent(Protocol):
 
 @dataclass(frozen=True)
 class CircuitBreaker:
-    """After `failures` failures in a row the worker pauses for `rest` seconds. Then `trials` calls must succeed."""
+    """Pauses a worker for `rest` seconds when `failures` calls in a row fail. Then `trials` calls must succeed."""
 
     failures: int = 5
     rest: float = 60.0

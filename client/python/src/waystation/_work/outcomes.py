@@ -19,9 +19,9 @@ _MAX_DEPTH = 16
 
 
 class Retry(Exception):
-    """Raise it to retry the packet after the group's back-off, or after `after` seconds if that is longer.
+    """A handler raises this to retry its packet. The delay is the longer of `after` seconds and the group's back-off.
 
-    With `uncharged`, the attempt does not count: use that when the packet is not at fault.
+    If `uncharged` is true, the attempt does not count. Use that when the packet is not at fault.
     """
 
     def __init__(self, message: object = "to be tried again", *, after: float = 0.0, uncharged: bool = False) -> None:
@@ -33,14 +33,14 @@ class Retry(Exception):
 
 
 class HoldGroup(Retry):
-    """Raise it so that no worker of the group gets a packet for `after` seconds. The attempt is not charged."""
+    """A handler raises this to pause deliveries to the whole group for `after` seconds. The attempt does not count."""
 
     def __init__(self, message: object = "the group is held", *, after: float = 0.0) -> None:
         super().__init__(message, after=after, uncharged=True)
 
 
 class Dead(Exception):
-    """Raise it to make the packet a dead letter at once."""
+    """A handler raises this to turn its packet into a dead letter at once."""
 
     def __init__(self, message: object = "rejected by the worker") -> None:
         super().__init__(message)
@@ -66,8 +66,8 @@ class Verdict(NamedTuple):
     outcome: int
     fields: dict[str, Any]  # further fields of the message Settlement
     size: int = 0  # the approximate size of `fields`, in bytes
-    tried: bool = True  # the handler has run, so the circuit breaker counts the verdict
-    unexpected: bool = False  # the handler raised neither Retry nor Dead
+    tried: bool = True  # whether the handler has run; only then does the circuit breaker count the verdict
+    unexpected: bool = False  # whether the handler raised an exception other than Retry or Dead
 
 
 Verdicts = list[Verdict]
@@ -80,8 +80,8 @@ UNSTARTED = Verdict(RELEASE, {}, tried=False)  # releases a packet without charg
 
 
 def success(packet: Packet, value: object) -> Verdict:
-    """Return the verdict for a handler that returned `value`. A result that cannot be stored makes a dead letter,
-    because another attempt would repeat the work and fail again."""
+    """Return the verdict for a handler that returned `value`. If the result cannot be stored, the packet becomes a
+    dead letter, because another attempt would repeat the work and fail again."""
     if value is None and packet._cost is None and not packet._next:
         return PLAIN_DONE
     cost = packet._cost

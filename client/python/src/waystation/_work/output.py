@@ -16,7 +16,7 @@ from .packet import Output, Packet
 
 log = logging.getLogger("waystation")
 
-MAX_OUTPUT = (1 << 20) + 1  # one byte beyond the limit makes the node mark the output as truncated
+MAX_OUTPUT = (1 << 20) + 1  # one byte more than the node's limit, so that the node marks longer output as truncated
 _MAX_WRITE = 256 << 10
 _FLUSH_TIMEOUT = 10.0  # longer than a leader election takes
 

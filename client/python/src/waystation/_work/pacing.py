@@ -18,7 +18,7 @@ _CALLS_AHEAD = 3
 
 
 class RoundTrip:
-    """The shortest recent time from a settlement to its answer, including the hop from the node to the leader."""
+    """Tracks the shortest time that a recent settlement waited for its answer. It includes the hop to the leader."""
 
     seconds = _current = _previous = _period_end = 0.0
 
@@ -30,7 +30,7 @@ class RoundTrip:
 
 
 class ReadAhead:
-    """Sizes the read-ahead from the handlers' speed. No packet is read ahead until a handler call has returned."""
+    """Computes the read-ahead from the handlers' speed. No packet is read ahead until a handler call has returned."""
 
     def __init__(self, handlers: int, packets_per_call: int, credit_is_given: bool) -> None:
         self.stalled = False  # leases were returned, and no handler has finished since
@@ -58,7 +58,7 @@ class ReadAhead:
 
 
 class SlowStart:
-    """A credit that starts at 1, and doubles whenever the number of newly done packets reaches the credit."""
+    """Raises the credit gradually from 1. A credit of N doubles once N more packets are done."""
 
     def __init__(self, since: float = 0.0) -> None:
         self.credit = 1

@@ -26,7 +26,7 @@ class Output:
     def write(self, data: Content, /) -> int:
         """Append text or bytes, from any thread. It does not wait for the network, so asyncio code may call it.
 
-        Bytes are dropped beyond 1 MiB, after the settlement, and once the packet is cancelled.
+        Output beyond 1 MiB is dropped. Output is also dropped once the packet is settled or cancelled.
         """
         if encoded := to_bytes(data, "output"):
             self._append(encoded)
@@ -39,12 +39,12 @@ class Output:
         raise NotImplementedError
 
     def _stored(self) -> concurrent.futures.Future[None] | None:
-        """Return a future that resolves when all written bytes are stored or dropped, or None if none are pending."""
+        """If output is still being sent, return a future that resolves when all of it is stored or dropped."""
         return None
 
 
 class Origin(Protocol):
-    """Where a packet came from: a stream, or the parent of a handler's process."""
+    """The supplier of a packet. It is a stream, or the parent process if the handler runs in a child process."""
 
     compression: str | None
     verifies: bool  # whether contents are verified against their checksums
@@ -161,12 +161,12 @@ class Packet:
 
     @property
     def redelivered(self) -> bool:
-        """The node sent the packet again under the same lease, after a lost connection."""
+        """Whether the node sent the packet again under the same lease, because a connection was lost."""
         return bool(self._delivery.redelivered)
 
     @property
     def suspect(self) -> bool:
-        """Every earlier attempt ended without a settlement, so the packet may have killed its workers."""
+        """True if all earlier attempts ended without a settlement. The packet may then have killed its workers."""
         return bool(self._delivery.suspect)
 
     @property
@@ -181,7 +181,7 @@ class Packet:
 
     @property
     def cancelled(self) -> bool:
-        """The handler should stop: the lease is lost or revoked, or the time limit or the drain timeout has passed."""
+        """Whether the handler should stop, because the lease, the time limit or the drain timeout has ended."""
         return self._cancelled
 
     def wait_cancelled(self, timeout: float | None = None) -> bool:
@@ -218,7 +218,7 @@ class Packet:
         self._next = following
 
     def done(self, result: object = None) -> None:
-        """In a batch, mark this packet as done, even if the handler later raises an exception for another one."""
+        """Mark this packet of a batch as done. It stays done even if the handler later raises an exception."""
         self._done = (result,)
 
     @property

@@ -1,7 +1,7 @@
 """The program that sends a worker's pulses while the worker's process is not stopped. `pulse.py` starts it.
 
-Each line of its input is a JSON array: a stream's path, and how to reach it, or null once the stream has ended.
-It prints an empty line when it is ready, and a stream's path after the first pulse.
+Each input line is a JSON pair of a stream's path and its connection settings. Null settings mean that it has ended.
+The program prints an empty line when it is ready. After a stream's first pulse, it prints the stream's path.
 It runs without site-packages, so it may import only the standard library.
 """
 

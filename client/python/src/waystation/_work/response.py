@@ -1,4 +1,4 @@
-"""Decodes a WorkResponse. Fields that every packet needs are decoded at once, and the other fields on demand."""
+"""Decodes a WorkResponse. Fields that every packet needs are decoded at once. Other fields are decoded on demand."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class Response:
         return [Grant(packets[run], first.lease_ms, first.suspect, first.redelivered) for run, first in firsts]
 
     def _contents(self, columns: Any, count: int) -> list[bytes | None]:
-        """Verify and return the small, uncompressed contents. None marks a content that is left to `Packet._unpack`."""
+        """Return the verified contents. An element is None if `Packet._unpack` must process that content later."""
         contents, crcs = columns.content[:], columns.content_crc32c
         plain = len(contents) == count and not columns.content_encoding
         if plain and not self._source.origin.verifies:

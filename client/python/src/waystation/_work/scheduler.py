@@ -2,10 +2,10 @@
 
 The rules for reading ahead are those of the Go client:
 
-- The credit covers the running lanes, one call for each free slot, and what `ReadAhead` allows.
-- A lease that has waited a second for a slot is returned, uncharged, because another worker may be free.
+- The credit is the sum of the running lanes' packets, one call's packets for each free slot, and the read-ahead.
+- A lease that has waited a second for a slot is returned, because another worker may be free. No attempt is counted.
 - A suspect packet starts only when nothing else waits and all settlements are answered. If it kills the process,
-  the harmless packets are then not charged with it.
+  harmless packets then do not lose an attempt too.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ log = logging.getLogger("waystation")
 _MAX_SLOT_WAIT = 1.0
 _DEFAULT_CREDIT = 4096
 _MAX_HELD_BYTES = 64 << 20
-_CALLS_PER_TURN = 32  # the most consecutive calls for one lane before another lane runs
+_CALLS_PER_TURN = 32  # after this many consecutive calls, a lane yields to the other lanes
 _ORDINARY_LEASE = 4  # how many packets a slow handler finishes before the rest of its lease is released
 _HOLD_SPREAD_TIME = 0.25  # packets may still be granted for this long after a HoldGroup
-_KILL_TIME = 2.0  # extra time for a process slot to kill its handler at the time limit, before the packet is retried
+_KILL_TIME = 2.0  # how long after the time limit a retry waits, so that a process slot can first kill its handler
 
 
 class Slot:
@@ -41,10 +41,10 @@ class Slot:
         self.halves: list[list[Packet]] = []  # the parts of a split `work_across` batch that have yet to run
         self.started = 0.0
         self.timeout: float | None = None  # how long to wait for `wake` if there are no packets
-        self.retired = False  # the slot must end; the result of a call that still runs is ignored
+        self.retired = False  # if true, the slot must end, and the result of its running call is ignored
 
     def wake(self) -> None:
-        """Make an idle slot call `advance` again. It must not block."""
+        """Wake an idle slot, so that it calls `advance` again. This method must not block."""
         raise NotImplementedError
 
 
@@ -137,7 +137,7 @@ class Scheduler(Session):
             self.schedule(lane, now)
 
     def _split(self, slot: Slot) -> None:
-        """Retry the first half of a failed batch. For a single repository, the second half returns to the queue."""
+        """Split a failed batch into halves to retry. Except in `work_across`, the second half is queued again."""
         middle = len(slot.packets) // 2
         if self._across:
             slot.halves.append(slot.packets[middle:])
@@ -205,7 +205,7 @@ class Scheduler(Session):
         return not breaker.trials_left or not any(s.started >= breaker.open_until and s.packets for s in self._busy)
 
     def _time_to_fill(self, across: Across) -> float:
-        """Return when a batch across repositories may start."""
+        """Return the time at which the next batch of `work_across` may start."""
         if len(self.runnable) >= across.size:
             return 0.0
         return self.runnable[0].waiting_since + across.wait if self.runnable else math.inf

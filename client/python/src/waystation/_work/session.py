@@ -26,7 +26,7 @@ from .response import Grant, Response
 log = logging.getLogger("waystation")
 
 _MAX_REQUEST_BYTES = 1 << 20  # a soft limit: the last settlement of a request may exceed it
-_ENTRY_BYTES = 128  # an entry's assumed size; it keeps a request within half of a node's limit on unanswered entries
+_ENTRY_BYTES = 128  # the assumed size of an entry, chosen so that a request has at most half the entries a node allows
 _TICK = 0.1
 _RENEWAL_PATIENCE = 2.5  # how long renewals may be refused before another node is tried; longer than an election
 
@@ -75,11 +75,11 @@ class Session:
         raise NotImplementedError
 
     def paused_for(self, now: float) -> float:
-        """Return the remaining seconds of the worker's pause: 0 if it is not paused, infinity if the end is unknown."""
+        """Return the seconds until the pause ends. Return 0 if there is no pause, or infinity if that is unknown."""
         raise NotImplementedError
 
     def offer(self, now: float) -> None:
-        """Notify the callers that wait for packets of a change of state."""
+        """Wake the callers that wait for packets, because the state has changed."""
         raise NotImplementedError
 
     def awaits_answers(self, now: float) -> bool:
@@ -179,7 +179,7 @@ class Session:
         return None
 
     def finish(self, lane: Lane, verdicts: list[Verdict]) -> None:
-        """Settle a lane's first running packets. The others are queued again, unless the grant has ended."""
+        """Settle one running packet for each verdict. Queue the other packets again, unless the grant has ended."""
         packets, lane.running = lane.running, []
         self.running -= 1
         if verdicts.count(PLAIN_DONE) == len(packets):
@@ -322,7 +322,7 @@ def _error_of(answer: Any) -> WaystationError | None:
 
 
 def _with_each_sequence(entry: bytes, sequences: list[int]) -> bytes:
-    """Return a WorkRequest that has a copy of an encoded Settlement for each sequence."""
+    """Return a WorkRequest in which the encoded Settlement is repeated once for each sequence."""
     size = len(_proto.varint(max(sequences)))
     if len(_proto.varint(min(sequences))) != size:
         return b"".join(_with_each_sequence(entry, [sequence]) for sequence in sequences)

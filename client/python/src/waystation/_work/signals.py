@@ -1,6 +1,6 @@
-"""SIGTERM and Ctrl-C, for all workers that run in the main thread.
+"""Handles SIGTERM and Ctrl-C for all workers that run in the main thread.
 
-Workers listen in addition to the program's own handler. They replace only the default action, which would end the
+The program's own signal handler is still called. Workers replace only the default action, which would end the
 process in the middle of a packet.
 """
 

@@ -89,7 +89,7 @@ class ThreadSlot(Runner):
 
 
 class TaskSlot(Runner):
-    """A task on the caller's event loop. Its leases are renewed from the IO thread, even while the loop is blocked."""
+    """Runs the handler in a task on the caller's event loop. Leases are renewed even while that loop is blocked."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         super().__init__(scheduler)

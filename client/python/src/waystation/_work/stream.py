@@ -1,4 +1,4 @@
-"""The IO of a session: one Work stream after another, on the client's IO thread."""
+"""Does the IO of a session, on the client's IO thread. When a Work stream ends, the next stream is opened."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _WARNING_INTERVAL = 30.0
 
 
 class FrameParser:
-    """Splits a body into frames: one byte of type, four of length, and the payload."""
+    """Splits a body into frames. Each frame has a one-byte type, a four-byte length, and the payload."""
 
     def __init__(self) -> None:
         self._kind: int | None = None  # the type of the current frame, or None while its header is being read

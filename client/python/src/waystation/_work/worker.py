@@ -130,7 +130,7 @@ class Worker:
                     self._dismiss(slot)
 
     def _on_signal(self) -> bool:
-        """Start or abort the drain. Return False if the worker is stuck after its drain, to let the signal end it."""
+        """Start or abort the drain. If the drain is already over, return False so that the signal ends the process."""
         self._scheduler.draining = self._scheduler.signalled = True
         self._stopping_since = min(self._stopping_since, monotonic())
         if monotonic() - self._stopping_since < _REPEATED_SIGNAL:

@@ -1,9 +1,9 @@
-"""Waystation as Celery's broker and result backend: see docs/guides/celery.md.
+"""Lets Celery use Waystation as its broker and result backend. See docs/guides/celery.md.
 
 A queue is a consumer group, and a task is an unordered packet (_queues, _message). A channel's inbox keeps one work
 stream for each queue that it consumes, and enforces the prefetch count (_inbox).
 
-Everything else is a log: a repository that no group takes, which is read without a lease and expires by itself
+All other data is kept in logs. A log is a repository without a group: it is read without a lease, and expires
 (_log). Logs hold the bindings (_bindings), the broadcasts for remote control and events (_listener), and the states
 of tasks and chords (_backend). So a process that dies leaves nothing to clean up.
 

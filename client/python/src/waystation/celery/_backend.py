@@ -29,7 +29,7 @@ _FORGOTTEN = "forgotten"
 _LAST_STATES = 16  # only this many of a task's newest states are read, because a task may report progress often
 _LONGEST_WAIT = 5.0
 _SHORTEST_READ = 2.0  # the minimum timeout of a read, so that even `get(timeout=0)` returns a finished result
-_OPENED = "waystation_opened"  # a callback option that says that `Chord.open` was called; older senders omit both
+_OPENED = "waystation_opened"  # this option of a chord's callback is set if the sender called `Chord.open`
 
 logger = get_logger("waystation.celery")
 
@@ -184,7 +184,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         group_id, results = header_result_args[:2]
         self._chord(group_id).open()
         body.options[_OPENED] = True
-        # Save a header with nested groups, to restore the nesting of results later. Do not evaluate a lazy UserList.
+        # If the header has nested groups, save it to nest the results later. Skip a UserList, because it is lazy.
         if not isinstance(results, UserList) and any(isinstance(result, GroupResult) for result in results):
             header = {"result": self.app.GroupResult(*header_result_args).as_tuple()}
             self._log("group", group_id).append(ensure_bytes(self.encode(header)), None, "state")
@@ -228,7 +228,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return list(values.values()) if header is None else self._arrange(header, values)
 
     def _arrange(self, result: Any, values: dict[str, Any]) -> Any:
-        """Nest the parts' values like the chord's header. The tasks' own results are not read, as they may expire."""
+        """Arrange `values` in the shape of the chord's header. Avoid the tasks' stored results, which may expire."""
         if isinstance(result, GroupResult):
             return [self._arrange(child, values) for child in result.results]
         if result.id in values:
@@ -258,7 +258,7 @@ def _read_last(log: Log, wait: float = 0, everything: bool = False) -> list[Entr
 
 
 def _current(entries: list[Entry]) -> Entry | None:
-    """Return the last state. As in Celery's other backends, a success stays until it is forgotten."""
+    """Return a task's latest state. As in Celery's other backends, later states do not overwrite a success."""
     current = None
     for entry in entries:
         if entry.kind == _FORGOTTEN:

@@ -56,7 +56,7 @@ class Bindings:
         self._reading = threading.Lock()
 
     def route(self, exchange: str, routing_key: str, *, max_age: float = MAX_AGE) -> list[Binding]:
-        """Return the bindings that match, one for each queue."""
+        """Return the bindings that match the exchange and routing key. Each queue appears only once."""
         matching = [b for b in self.all(max_age) if b.exchange == exchange and b.matches(routing_key)]
         return list({b.queue or b: b for b in matching}.values())
 
@@ -118,7 +118,7 @@ class Bindings:
 
 
 def _topic_matches(pattern: list[str], words: list[str]) -> bool:
-    """As in AMQP, `*` is one word, and `#` is any number of words."""
+    """Report whether the words match an AMQP pattern, where `*` matches one word and `#` matches any number."""
     ends = {0}  # the possible numbers of words that the pattern has matched so far
     for part in pattern:
         if part == "#":

@@ -13,7 +13,7 @@ _LOST = "the node has deleted the chord's state before its end: raise the namesp
 
 
 class Chord:
-    """A chord's two logs: its finished parts, and its size. Knowing the size, only the last part must read all parts.
+    """Stores a chord's finished parts in one log and its size in another, so that only the last part reads all parts.
 
     Entries are kept for the whole retention, because a chord's duration is unknown and a lifetime cannot be extended.
     """
@@ -64,7 +64,7 @@ class Chord:
         self._control.append(b"%d" % self._parts.position, None, "finished")
 
     def _read_control(self, entries: list[Entry]) -> tuple[int | None, int]:
-        """Return the number of parts if it is known, and the last sequence of the parts of earlier runs."""
+        """Return the chord's size (None if unknown), and the sequence at which earlier runs end in the parts log."""
         size, grown, earlier = None, 0, 0
         for entry in entries:
             if entry.kind == "size":

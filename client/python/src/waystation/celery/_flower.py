@@ -1,4 +1,4 @@
-"""Queue lengths for Flower, which has a fixed list of brokers and no plugins."""
+"""Lets Flower show queue lengths. Flower must be patched, because it has a fixed list of brokers and no plugins."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
 """The consuming side of a channel: its queues' work streams, the prefetch count, and the unacknowledged messages.
 
-Kombu gets a message only while fewer than the prefetch count are unacknowledged. The streams may hold more: each has
-the whole count as its credit, and more while tasks are quick, because a lease takes a round trip through the node's
-log. If such a spare packet waits for a second, all spare ones go back uncharged, and the streams pause until kombu
-has room again. While tasks are quick, their acknowledgements are also sent together, because each request costs about
-as much CPU as a task.
+Kombu gets a message only while the number of unacknowledged messages is below the prefetch count. The streams may hold
+spare packets, because each stream's credit is the whole prefetch count. While tasks are quick, the credit is even
+higher, because a lease takes a round trip through the node's log. If a spare packet waits for a second, all spare
+packets are released without counting an attempt, and the streams pause until kombu has room again. Acknowledgements of
+quick tasks are sent in batches, because each request costs about as much CPU as a task.
 
 A thread does this housekeeping, because kombu's loop may be busy with a task.
 """

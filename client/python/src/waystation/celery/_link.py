@@ -19,7 +19,7 @@ from .._settings import TLS, tls_files_from_environment
 from ._outage import TIMEOUT, TIMEOUT_OPTIONS, request
 from ._shortcut import Shortcut
 
-_SLOW_UPLOAD = 256 << 10  # the upload rate, in bytes a second, by which the timeout is extended for large packets
+_SLOW_UPLOAD = 256 << 10  # the timeout for a large packet assumes this upload rate, in bytes per second
 _DAY = 86400.0
 _TLS_FILES = ("tls_ca", "tls_cert", "tls_key")
 _CLIENT_OPTIONS = ("key", "key_file", "namespace", "tls", *_TLS_FILES)
@@ -36,7 +36,7 @@ class UnsupportedError(NotImplementedError):
 
 
 class Link:
-    """A client and cached facts about its cluster. It has no locks, because it must stay usable after a fork."""
+    """Holds a client, and caches facts about its cluster. It has no locks, because it must stay usable after a fork."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -48,7 +48,7 @@ class Link:
         return request(lambda timeout: run(self.client._transport.call(method, path, body, timeout=timeout)))
 
     def read(self, path: str, wait: float) -> Any:
-        """Like `call`, for a frequent GET that the node may hold for `wait` seconds."""
+        """Make a GET request, through the shortcut if possible. The node may delay its answer by `wait` seconds."""
         return request(functools.partial(self._read, path, wait))
 
     def _read(self, path: str, wait: float, timeout: float) -> Any:
@@ -60,9 +60,9 @@ class Link:
         return answer
 
     def publish(self, repo: str, content: bytes, delay: float, **options: Any) -> int:
-        """Publish a packet that has an id, and return its sequence.
+        """Publish a packet, and return its sequence. The packet must have an id.
 
-        `delay` is shortened to fit the namespace's retention, and to at most a day.
+        If `delay` exceeds the namespace's retention or one day, it is shortened.
         """
         while True:
             allowed = min(delay, self._longest_delay)
@@ -115,7 +115,7 @@ def hide_key(url: str) -> str:
 
 
 def split_key(url: str) -> tuple[str, str]:
-    """Split a URL into the URL without credentials, and the key from those credentials."""
+    """Remove the credentials from a URL. Return the remaining URL and the key."""
     if not (match := re.search(r"(?<=://)([^/?]*)@", url)):
         return url, ""
     return url[: match.start()] + url[match.end() :], unquote(match[1].rpartition(":")[2])
@@ -127,7 +127,7 @@ def _shared_link(addresses: str | None, **settings: Any) -> Link:
 
 
 def _parse_url(url: str, settings: dict[str, Any]) -> str:
-    """Return the addresses of waystation://:KEY@a:7401,b:7401/NAMESPACE?tls=true, and add the rest to `settings`."""
+    """Parse waystation://:KEY@a:7401,b:7401/NAMESPACE?tls=true. Return the addresses; put the rest in `settings`."""
     url, key = split_key(url)
     if key:
         settings["key"] = key

@@ -29,7 +29,7 @@ def log_of(link: Link, shared: Binding) -> Log:
 
 
 class Listener:
-    """Receives the messages sent after it was bound. It reads another page only when the previous page is consumed."""
+    """Receives messages sent after the queue was bound. It reads a new page only when the previous one is consumed."""
 
     def __init__(self, link: Link, wake: Callable[[], None]) -> None:
         self._link, self._wake = link, wake

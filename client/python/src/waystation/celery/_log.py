@@ -40,7 +40,7 @@ class Log:
         return cls(link, f"{repo}~unordered-{hashlib.sha256(key.encode()).hexdigest()[:32]}", unordered=True)
 
     def append(self, content: bytes, lifetime: float | None, kind: str | None = None) -> int:
-        """Store an entry and return its sequence. It expires after `lifetime` seconds, or else with the retention."""
+        """Store an entry for `lifetime` seconds (default: the namespace's retention), and return its sequence."""
         # Delay delivery for almost the whole lifetime. Otherwise a consumer group without a filter would receive the
         # packet, and delete it by settling it.
         delay = lifetime * 0.99 if lifetime else float("inf")
@@ -49,7 +49,7 @@ class Log:
         )
 
     def append_nowait(self, content: bytes, lifetime: float) -> None:
-        """Like `append`, in the background. `lifetime` is at most a minute, the shortest retention."""
+        """Store an entry without waiting. `lifetime` must not exceed 60 s, because a retention may be that short."""
         self._link.client.publish_nowait(self._repo, content, time_to_live=lifetime, deliver_after=lifetime * 0.99)
 
     def read(self, *, wait: float = 0, limit: int = _PAGE) -> list[Entry]:

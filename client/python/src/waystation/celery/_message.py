@@ -1,4 +1,4 @@
-"""A kombu message as a packet's content: one line of JSON with the headers and properties, then the body as it is."""
+"""Encodes a kombu message as packet content. A JSON line holds the headers and properties, and the body follows."""
 
 from __future__ import annotations
 
@@ -61,6 +61,6 @@ def repo_of(envelope: Envelope) -> str | None:
 
 
 def traceparent_of(envelope: Envelope) -> str | None:
-    """Return the traceparent set by OpenTelemetry's Celery instrumentation, so that node spans join the same trace."""
+    """Return the traceparent that OpenTelemetry added to the message, so that the node's spans join that trace."""
     header = envelope["headers"].get("traceparent")
     return header if isinstance(header, str) and header.isascii() and len(header) <= _MAX_TRACEPARENT else None

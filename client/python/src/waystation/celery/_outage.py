@@ -1,4 +1,4 @@
-"""How long a request is repeated while the cluster does not accept it.
+"""Decides for how long a request is retried while the cluster does not accept it.
 
 A sender gets an error after its timeout, because it can tell its user. Running tasks and Celery beat wait until the
 cluster is back: after an error, Celery would drop the next step of a chain, a retry, a result or a scheduled task.
@@ -41,7 +41,7 @@ logger = logging.getLogger("waystation.celery")
 
 @contextlib.contextmanager
 def policy(timeout: float | None = None, *, wait: bool | None = None) -> Iterator[None]:
-    """Set the timeout for requests in a `with` block, and whether they wait out an outage. None changes nothing."""
+    """In a `with` block, set the request timeout and whether to wait until an outage ends. None keeps a setting."""
     outer_timeout = _timeout.set(timeout or _timeout.get())
     outer_waits = _waits.set(_waits.get() if wait is None else wait)
     try:

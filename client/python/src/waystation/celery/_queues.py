@@ -1,4 +1,4 @@
-"""Queues as consumer groups: the group `celery.NAME` takes the repositories `celery/queue/NAME/*`."""
+"""Maps each queue to a consumer group. The group `celery.NAME` takes the repositories `celery/queue/NAME/*`."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ class Queues:
             self._temporary.add(queue)
 
     def counts(self, queue: str) -> tuple[int, int]:
-        """Return the numbers of waiting messages and of consumers. Raises NotFoundError."""
+        """Return how many messages wait in a queue, and how many consumers it has. May raise NotFoundError."""
         self._link.call("GET", _path(queue))
         counts = self.count_all([queue])[queue]
         return counts.waiting, counts.consumers

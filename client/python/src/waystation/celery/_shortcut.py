@@ -1,4 +1,4 @@
-"""Requests on the caller's own thread.
+"""Sends requests directly from the caller's thread.
 
 Celery sends one task, or stores one result, and waits for the answer. Such requests cannot be batched, and passing
 each to the client's IO thread and back takes more CPU than the request itself. So the shortcut tries a request once on
@@ -35,7 +35,7 @@ class Shortcut:
         self._open_until = time.monotonic() + _OPEN_FOR
 
     def request(self, method: str, path: str, timeout: float, body: bytes = b"", wait: float = 0) -> bytes | None:
-        """Return the body of the answer, or None. `wait` is the time for which the node may hold the request."""
+        """On success, return the response body, and otherwise None. The node may answer `wait` seconds late."""
         if time.monotonic() > self._open_until:
             return None
         address, connection, response = self._address, None, ResponseParser()

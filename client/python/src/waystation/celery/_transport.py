@@ -1,4 +1,4 @@
-"""The kombu transport: a connection, and its place in kombu's event loop."""
+"""The kombu transport. It implements a connection, and registers that connection with kombu's event loop."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from ._link import Link, hide_key, open_link, split_key
 from ._listener import Listener
 from ._queues import OPTIONS, Queues
 
-# The defaults of Celery and kombu. They apply only to connecting, because sending to a busy cluster can take longer.
+# The default timeouts of Celery and kombu. They are not applied to sending, because a busy cluster can take longer.
 _DEFAULT_CONNECT_TIMEOUTS = (4, 5)
 _TURN = 0.005  # how many seconds to deliver messages before yielding to the event loop
 
@@ -101,7 +101,7 @@ class Transport(base.Transport):  # type: ignore[misc]
         channel.close()
 
     def wake(self) -> None:
-        """Make the connection look for messages. Any thread may call this."""
+        """Wake the connection, so that it checks for messages. Any thread may call this."""
         if alarm := self._alarm:
             with contextlib.suppress(OSError):  # the socket is closed, or already full of wake-up bytes
                 alarm[1].send(b"!")

@@ -53,7 +53,7 @@ def forget(task_id: str) -> None:
 
 
 def describe_rejection(headers: Mapping[str, Any]) -> str:
-    """Return the error for the dead letter of a rejected message."""
+    """Return the error text to record when a rejected message becomes a dead letter."""
     if "task" not in headers:
         return "the consumer rejected the message"
     name, task_id = str(headers["task"]), headers.get("id")

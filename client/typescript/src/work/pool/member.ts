@@ -17,7 +17,7 @@ export interface Child {
   /** Emits "message", "error" and "exit". */
   events: EventEmitter;
   send(command: Command): void;
-  /** Kills the thread or process. If `busy` is true, the subprocesses of a process are killed too. */
+  /** Kills the thread or process. If it is a process and `busy` is true, its subprocesses are killed too. */
   kill(busy: boolean): void;
 }
 
@@ -51,7 +51,7 @@ interface Pending {
   packets: BatchPacket[];
   resolve: (value: unknown) => void;
   reject: (error: unknown) => void;
-  /** The error from an invalid cost, output or next packet. The call fails with this error when the handler returns. */
+  /** Set if the handler reported an invalid cost, output or next packet. The call fails with this error when the handler returns. */
   fault?: unknown;
 }
 

@@ -1,4 +1,4 @@
-// A pool's handler that returns the id of the span that it runs in.
+// A handler for a pool. It returns the id of the active span.
 import { context, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import type { Packet } from "../../../src/node.js";
