@@ -26,7 +26,7 @@ type Config struct {
 	Zone        string // failure domain; replicas are spread over zones
 	File        string // the settings file, if any
 	Insecure    bool   // allows addresses beyond loopback without keys and TLS
-	Console     bool   // serves the console on the HTTP port
+	Console     bool   // if true, the node serves the console on the HTTP port
 	// WebhookSecrets are comma-separated names of webhook headers and URL parameters that are never
 	// stored, in addition to the built-in ones.
 	WebhookSecrets string

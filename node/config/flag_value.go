@@ -11,10 +11,9 @@ import (
 
 var spacedComma = lazy.Regexp(`\s*,\s*`)
 
-// NormalizeFlagValue converts a flag's value to the form that pflag parses. pflag has no unit for
-// days, so 7d becomes 168h0m0s. pflag reads 010 as octal 8, but a number padded with zeros, as by
-// `seq -w`, means 10. pflag keeps the space after a comma as part of a list's next item. All other
-// values are returned unchanged.
+// NormalizeFlagValue converts a flag's value to the form that pflag parses. pflag has no unit for days, so 7d becomes
+// 168h0m0s. pflag reads 010 as octal 8, but a number that is padded with zeros (for example by `seq -w`) is meant to be
+// decimal. pflag keeps the space after a comma as part of a list's next item. All other values are returned unchanged.
 func NormalizeFlagValue(f *pflag.Flag, value string) string {
 	if f.Value.Type() == "duration" {
 		if d, err := days.Parse(value); err == nil {

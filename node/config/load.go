@@ -78,7 +78,7 @@ func (l *loader) readArguments(args []string) error {
 	return nil
 }
 
-// continuesList reports whether a repeated flag adds to its earlier value. Otherwise the last value counts.
+// continuesList reports whether the value of a repeated flag is appended to the earlier value. If it is not, it replaces the earlier value.
 func continuesList(flag, before, value string) bool {
 	alone := []string{"", "auto", "none"}
 	return slices.Contains([]string{"join", "trusted-proxies", "webhook-secrets"}, flag) && !slices.Contains(alone, before) && !slices.Contains(alone, value)

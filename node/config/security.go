@@ -59,7 +59,7 @@ func (s *Security) Proxies() (list []netip.Prefix, invalid []string) {
 	return list, invalid
 }
 
-// Origins parses TrustedOrigins. It returns the valid origins in the format of the Origin header, and the invalid entries.
+// Origins parses TrustedOrigins. It returns two lists: the valid origins, which have the format of the Origin header, and the invalid entries.
 func (s *Security) Origins() (list, invalid []string) {
 	for _, text := range strings.FieldsFunc(s.TrustedOrigins, func(r rune) bool { return r == ',' || r == ' ' }) {
 		origin := strings.TrimSuffix(strings.ToLower(text), "/")

@@ -25,9 +25,9 @@ type Caller struct {
 	key        *Key // nil if the call has no key
 	life       *lifetime
 	ns         namespace.Ref
-	sessionEnd time.Time // zero without a console session
+	sessionEnd time.Time // when the caller's console session ends; zero if the caller has no session
 
-	deadline     time.Time // the call may wait for its limits until this time; set by WaitUntil
+	deadline     time.Time // a call that exceeds a limit may wait until this time; WaitUntil sets it
 	share        quota.Share
 	holdsRequest atomic.Bool // the call has a request's slot in the accounts of share
 	heldSince    time.Time   // when the call took that slot

@@ -40,7 +40,7 @@ func (g *Gate) SessionCookie() string {
 	return "waystation_" + g.cfg.Cluster.View().Cluster.ID.String()[:12]
 }
 
-// IdentifyToSignIn is like Identify, for a call that begins a console session. It requires a key even if the cluster does not.
+// IdentifyToSignIn is like Identify, but is used for a call that begins a console session. It requires a key even if the cluster does not.
 func (c *Caller) IdentifyToSignIn(ctx context.Context, authorization []string) error {
 	if len(authorization) == 0 {
 		return c.deny(unauthenticated(reasonNoKey, "signing in requires a key: send the header Authorization: Bearer KEY"))
@@ -67,7 +67,7 @@ func (c *Caller) SignIn(authorization []string) (token string) {
 	return base64.RawURLEncoding.EncodeToString(sessionCipher(hash, c.gate.cfg.Cluster.View().Cluster.ID).Seal(tag[:], nil, plain, nil))
 }
 
-// IdentifySession is like Identify for the token of a console session.
+// IdentifySession is like Identify, but takes the token of a console session instead of a key.
 func (c *Caller) IdentifySession(ctx context.Context, token string) error {
 	data, err := base64.RawURLEncoding.Strict().DecodeString(token)
 	if err != nil || len(data) < len(hashTag{}) {
@@ -106,7 +106,7 @@ func (c *Caller) findHash(ctx context.Context, tag hashTag) (apikey.Hash, error)
 	return hash, nil
 }
 
-// limitLifeToSession makes the call's lifetime end no later than its console session, if it has a session.
+// limitLifeToSession ensures that the call ends when its console session expires. It does nothing if the call has no session.
 func (c *Caller) limitLifeToSession() (release func()) {
 	if c.sessionEnd.IsZero() {
 		return func() {}
@@ -152,7 +152,7 @@ func (c *Caller) Permissions() Permissions {
 	return c.key.allow
 }
 
-// May reports whether the caller's key would be admitted to a call with the given rule, in the caller's namespace.
+// May reports whether the caller's key satisfies the given rule in the caller's namespace.
 func (c *Caller) May(rule *Rule) bool {
 	if rule.Needs == Publish && rule.Is(Reads) && !c.Has(Read) { // a publish that returns the packet's result also needs the read permission
 		return false

@@ -19,8 +19,7 @@
 //
 // # The table
 //
-// The table is an immutable index of meta's access records. A call that finds meta's view newer than the
-// table rebuilds the table first, so a node enforces a change as soon as it has applied it. Each valid
-// secret has a lifetime, which ends when the secret is revoked, expires or is replaced. The open calls that
-// were admitted with that secret end with it.
+// The table is an immutable index of meta's access records. If meta's view is newer than the table, a call rebuilds the
+// table first, so a node enforces a change as soon as it has applied it. Each valid secret has a lifetime, which ends
+// when the secret is revoked, expires or is replaced. The open calls that were admitted with that secret end with it.
 package access

@@ -28,8 +28,8 @@ type Cluster interface {
 	View() *meta.View
 	// CaughtUp reports whether View has all changes from before the node's start.
 	CaughtUp() bool
-	// Confirm waits until View has all changes from before the call, or fails with a *refuse.Refusal within a few
-	// seconds. Concurrent calls share one request to meta's leader.
+	// Confirm waits until View includes all changes that were made before the call. If that takes more than a few
+	// seconds, it returns a *refuse.Refusal. Concurrent calls share one request to meta's leader.
 	Confirm(ctx context.Context) error
 	// PutAccess raises the feature level if necessary, and is otherwise as in meta.Calls.
 	PutAccess(ctx context.Context, p meta.PutAccess) (revision uint64, err error)

@@ -177,8 +177,8 @@ func (g *Gate) WebhookKeys(nsName, repo string) []*Key {
 	return keys
 }
 
-// IdentifyWebhook is like Identify, for a webhook that must be signed with one of the given keys. It calls readBody only if the
-// request has a signature. Before it refuses, it briefly waits for key updates, because the key or secret may be new.
+// IdentifyWebhook is like Identify, but is used for a webhook that must be signed with one of the given keys. It calls readBody
+// only if the request has a signature. Before it refuses, it briefly waits for key updates, because the key or secret may be new.
 func (c *Caller) IdentifyWebhook(keys []*Key, h http.Header, readBody func() ([]byte, error)) error {
 	if err := c.checkConn(false); err != nil {
 		return err
@@ -203,7 +203,7 @@ func (c *Caller) IdentifyWebhook(keys []*Key, h http.Header, readBody func() ([]
 }
 
 // findSigner finds the key that has signed a webhook, and makes it the caller's key. It returns a denial if no key
-// matches or the matching key is not valid, and an error if the body cannot be read.
+// matches or the matching key is not valid. It returns an error if the body cannot be read.
 func (c *Caller) findSigner(keys []*Key, h http.Header, readBody func() ([]byte, error)) (*denial, error) {
 	missing := providerOf(keys[0]).CheckHeader(h)
 	keys = slices.DeleteFunc(slices.Clone(keys), func(k *Key) bool { return providerOf(k).CheckHeader(h) != nil })

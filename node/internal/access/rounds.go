@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// Rounds lets many callers share one check that a node's view of meta is current. It runs one check (a round) at a time, with a pause after each. All
-// callers that arrive before a round begins get its result, so more callers do not cause more rounds. It is safe for concurrent use.
+// Rounds checks that a node's view of meta is current, and shares each check among many callers. It runs one check (a round) at a time, and pauses after
+// each round. All callers that arrive before a round begins get its result, so more callers do not cause more rounds. It is safe for concurrent use.
 //
 // It has no goroutine: the first caller that needs a new round runs it.
 type Rounds struct {
@@ -56,7 +56,7 @@ func (r *Rounds) WaitIfIdle(ctx context.Context) error {
 	}
 }
 
-// answerAfter returns the result of a round newer than the given round, and runs a round if necessary. It releases r.turn.
+// answerAfter returns the result of a round that is newer than the given round. If there is no such round, it runs one. It releases r.turn.
 func (r *Rounds) answerAfter(ctx context.Context, earlier uint64) error {
 	defer func() { <-r.turn }()
 	latest := r.latest.Load()

@@ -66,7 +66,7 @@ func (c *Caller) CheckRead(repo string) error {
 	return nil
 }
 
-// CheckNext refuses a settlement that publishes next packets, unless the caller may publish to their repository.
+// CheckNext returns a refusal unless the caller may publish a settlement's next packets to the given repository.
 func (c *Caller) CheckNext(repo string) error {
 	switch {
 	case !c.Has(Publish):

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
-// Access implements keys.Cluster, and the methods of access.Cluster that take a context.
+// Access implements keys.Cluster. It also implements those methods of access.Cluster that take a context.
 type Access struct{ admin *Admin }
 
 // View implements keys.Cluster.

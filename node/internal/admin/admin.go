@@ -60,7 +60,7 @@ type Config struct {
 	Audit  *audit.Recorder
 	Health *api.Health
 
-	// CaughtUp reports whether Meta has all entries from before this node's start.
+	// CaughtUp reports whether Meta has applied all entries that existed before this node started.
 	CaughtUp func() bool
 	// Unrecoverable reports whether a partition will stay unavailable on all nodes until this node restarts.
 	Unrecoverable func(*actors.Partition) bool
@@ -68,7 +68,7 @@ type Config struct {
 	Problem func() string
 	// MachineFindings returns the findings about this node's machine, such as its disk and clock.
 	MachineFindings func() []*waystationv1.Finding
-	// MarkFolder records a feature level in the data folder, so that builds without that level refuse to open the folder.
+	// MarkFolder records a feature level in the data folder, so that a version that does not support the level refuses to open the folder.
 	MarkFolder func(level uint32) error
 	// Unsearched lists this node's folders that may hold packets, and that an erase leaves alone.
 	Unsearched func() []string

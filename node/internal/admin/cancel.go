@@ -40,7 +40,7 @@ func (a *Admin) CancelPacket(ctx context.Context, q *waystationv1.CancelPacketRe
 // withdrawal says how a packet is withdrawn. The zero value cancels it in all groups.
 type withdrawal struct {
 	erase     bool
-	forgotten bool   // erase even if the packet id is no longer remembered
+	forgotten bool   // if true, the packet is erased even if its id is no longer remembered
 	group     string // if set, the packet is cancelled only in the group with this stored name
 }
 

@@ -12,8 +12,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// A catalog is a set of namespaces and consumer groups that a partition applies in one entry, namespaces first. Nodes
-// send catalogs to each other only at feature level meta.FeatureManaged or higher.
+// A catalog is a set of namespaces and consumer groups that a partition applies in one entry. The namespaces are
+// applied first. Nodes send catalogs to each other only at feature level meta.FeatureManaged or higher.
 
 // The limits of a catalog. It exceeds maxCatalogBytes by at most one group's settings.
 const (
@@ -63,7 +63,7 @@ type catalog struct {
 	groups     []repository.GroupConfig
 }
 
-// decodeCatalog skips the namespaces and groups that v shows as deleted, because the sender has not seen the deletion yet.
+// decodeCatalog decodes x. It skips namespaces and groups that are deleted according to v, because the sender has not seen the deletion yet.
 func decodeCatalog(x *peerv1.Catalog, v *meta.View) (*catalog, error) {
 	out := &catalog{}
 	for _, n := range x.GetNamespaces() {

@@ -44,7 +44,7 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	for _, x := range list {
 		if resp.MoreMayExist = resp.GetMoreMayExist() || x.GetMoreMayExist(); x.repo == q.GetRepoId() {
 			resp.Sequence, resp.Others = x.GetSequence(), x.GetOthers()
-		} else if x.GetSequence() != 0 { // the sequence is omitted, because it does not belong to the requested repository
+		} else if x.GetSequence() != 0 { // report only the repository, because the sequence does not belong to the requested repository
 			resp.UnorderedRepoId = x.repo
 		}
 	}
@@ -76,7 +76,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 		first, err = erase(q.GetRepoId(), id)
 	}
 	other := api.UnorderedRepoOf(q)
-	if err != nil || other == "" || named.OrSequence { // with OrSequence, FindPacket has already tried the unordered packet
+	if err != nil || other == "" || named.OrSequence { // if OrSequence is set, FindPacket has already tried the unordered packet
 		return []erasedIn{first}, err
 	}
 	if first.repo == other {
@@ -90,7 +90,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 	return []erasedIn{first, second}, err
 }
 
-// confirmedByBoth adds the pending nodes of the second response, which may be nil, to the first response.
+// confirmedByBoth adds the second response's pending nodes to the first response. The second response may be nil.
 func confirmedByBoth(resp, other *waystationv1.ErasePacketResponse) *waystationv1.ErasePacketResponse {
 	for i, node := range other.GetPending() {
 		if !slices.Contains(resp.GetPending(), node) {

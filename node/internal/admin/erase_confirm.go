@@ -24,8 +24,8 @@ const (
 	askInterval = 100 * time.Millisecond
 )
 
-// confirmer asks all nodes to confirm that their files no longer contain an erased packet, and answers that request for
-// this node. It is safe for concurrent use if its function fields are.
+// confirmer asks all nodes to confirm that their files no longer contain an erased packet, and answers that request
+// for this node. It is safe for concurrent use if the functions in its fields are safe too.
 //
 // Apply removes the packet from the state (actors/repository), and each node's raft engine then
 // rewrites its files (cluster, scrub.go). The confirmer only asks. It asks every member, because any

@@ -26,8 +26,8 @@ func (d directClient) ConfirmScrub(ctx context.Context, q *peerv1.ConfirmScrubRe
 	return d.to.ConfirmScrub(ctx, q)
 }
 
-// newConfirmers returns the confirmers of nodes a, b and c, which all confirm. Node d was removed. A nil
-// element is a node that is down.
+// newConfirmers returns the confirmers of nodes a, b and c, which all confirm. Node d was removed. A test sets an
+// element to nil to simulate a node that is down.
 func newConfirmers() []*confirmer {
 	var nodes []meta.Node
 	for i, state := range []meta.NodeState{meta.NodeActive, meta.NodeDraining, meta.NodeJoining, meta.NodeRemoved} {

@@ -40,7 +40,7 @@ func (a *Admin) GroupRecords(ctx context.Context) []meta.ConsumerGroup {
 	return a.Meta.View().GroupsIn(namespace.FromContext(ctx).ID)
 }
 
-// negligibleDemand is three seconds of work per minute. A lower forecast starts no worker.
+// negligibleDemand equals three seconds of work per minute. If the forecast is lower, no worker is started for it.
 const negligibleDemand = 0.05
 
 // scalerMeter implements api.DemandMeter.

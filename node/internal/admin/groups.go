@@ -71,7 +71,7 @@ func (g *Groups) Missing(name string) *refuse.Refusal {
 	return r
 }
 
-// find returns meta's record of a group, or a *refuse.Refusal. The last argument is the method of metaViews that supplies the view to search.
+// find returns meta's record of a group, or a *refuse.Refusal. The last argument is a method of metaViews. It supplies the view that is searched.
 func (g *Groups) find(ctx context.Context, name string, view func(context.Context, viewTest) (*meta.View, error)) (meta.ConsumerGroup, error) {
 	v, err := view(ctx, listsGroup(name))
 	if err != nil {

@@ -23,7 +23,7 @@ type reconcileProgress struct {
 	producersDropped uint32 // meta.View.Deletions when the orphaned producers were last deleted
 
 	complete atomic.Bool // groups has been set once
-	partial  atomic.Bool // ActivateExcept has activated groups that some partitions may lack
+	partial  atomic.Bool // true if ActivateExcept has activated groups that some partitions may lack
 }
 
 // partitionScan describes the last search of a partition for deleted namespaces and groups.
@@ -46,7 +46,7 @@ func (g *Groups) reconcile(ctx context.Context) error {
 // Reconciled reports whether a pass of reconcile has activated all groups since the node's start.
 func (g *Groups) Reconciled() bool { return g.progress.complete.Load() }
 
-// CheckActive returns an error unless the partitions have applied all namespaces in v, and all groups in v are active.
+// CheckActive returns nil only if the partitions have applied all namespaces in v and all groups in v are active.
 func (g *Groups) CheckActive(v *meta.View) error {
 	if spread := g.progress.namespaces.Load(); len(v.NamespacesChangedSince(spread)) > 0 && (spread == nil || !spread.Created()) {
 		return errors.New("the namespaces are not set up yet")

@@ -53,7 +53,7 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 	return &waystationv1.CreateGroupResponse{Group: created}, err
 }
 
-// UpdateGroup implements api.Cluster. A concurrent change of other settings is preserved.
+// UpdateGroup implements api.Cluster. It preserves concurrent changes to other settings.
 func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequest) (*waystationv1.UpdateGroupResponse, error) {
 	g := a.ConsumerGroups
 	name, err := scope.Group(ctx, q.GetName())
@@ -210,8 +210,8 @@ func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
 	}
 }
 
-// StopVariant stops deliveries to a group's variant. run is the variant's restart counter as the
-// caller read it. If the variant has changed since then, StopVariant does nothing.
+// StopVariant stops deliveries to a group's variant. The argument run is the value of the variant's restart counter
+// that the caller has read. If the variant has changed since then, StopVariant does nothing.
 func (g *Groups) StopVariant(ctx context.Context, name string, run uint64, why string) error {
 	for {
 		record, ok := g.Meta.View().Group(name)

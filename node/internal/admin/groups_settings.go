@@ -70,7 +70,7 @@ func (u *settingsUpdate) refuse(field, format string, args ...any) {
 	}
 }
 
-// store validates all settings in m. It then copies each setting that has a matching field into the record.
+// store validates all settings in m. It then copies each setting into the record, if the record has a field for that setting.
 func (u *settingsUpdate) store(fields recordFields, m proto.Message, record any) {
 	if name, message := setting.Check(m); name != "" {
 		u.refuse(name, "%s", message)

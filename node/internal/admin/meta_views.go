@@ -13,7 +13,7 @@ import (
 // metaViews provides views of meta that are current enough to answer "not found". The node's own view may lack an object that another node has just
 // created. So the node first asks meta's leader for the number of the latest operation, and waits until that operation is applied locally.
 //
-// It is safe for concurrent use. Its only error is refusalBehind, after at most two rounds.
+// It is safe for concurrent use. Its only error is refusalBehind, which is returned after at most two rounds.
 type metaViews struct {
 	store  *meta.Store
 	rounds *access.Rounds
@@ -51,7 +51,7 @@ func newMetaViews(store *meta.Store, lastOperation func(context.Context) (uint64
 	return &metaViews{store, access.NewRounds(round, func() time.Duration { return catchUpPause })}
 }
 
-// current returns a view with all changes that were acknowledged before the call.
+// current returns a view that includes all changes that were acknowledged before the call.
 func (m *metaViews) current(ctx context.Context) (*meta.View, error) {
 	if m.rounds.Wait(ctx) != nil {
 		return nil, refusalBehind
@@ -70,8 +70,8 @@ func (m *metaViews) toFind(ctx context.Context, has viewTest) (*meta.View, error
 	return m.current(ctx)
 }
 
-// newestToFind is like toFind, but tries the current view first. Administrative calls use it, so that they do not act
-// on a deleted object with the same name.
+// newestToFind is like toFind, but always tries to catch up with meta's leader first. Administrative calls use it, so
+// that they do not act on a deleted object with the same name.
 func (m *metaViews) newestToFind(ctx context.Context, has viewTest) (*meta.View, error) {
 	_, err := m.current(ctx)
 	if v := m.store.View(); err == nil || has(v) {

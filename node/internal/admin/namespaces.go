@@ -86,7 +86,7 @@ func (r *Namespaces) spread(ctx context.Context, record meta.Namespace, s *wayst
 	return r.toProto(record)
 }
 
-// UpdateNamespace serves the API call with the same name. A concurrent change of other settings is preserved.
+// UpdateNamespace serves the API call with the same name. It preserves concurrent changes to other settings.
 func (r *Namespaces) UpdateNamespace(ctx context.Context, q *waystationv1.UpdateNamespaceRequest) (*waystationv1.UpdateNamespaceResponse, error) {
 	if err := checkNamespaceName(q.GetName()); err != nil {
 		return nil, err

@@ -15,10 +15,10 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Each setting is stored in the record field with the matching name: max_attempts in MaxAttempts. A duration is stored in milliseconds (lease in
-// LeaseMs), and a choice as its index. A setting needs its own code in this package only if it has no such field, or if it cannot be changed.
+// Each setting is stored in the record's field with the matching name. For example, max_attempts is stored in MaxAttempts. A duration is stored in milliseconds
+// (as in LeaseMs), and a choice is stored as its index. A setting needs its own code in this package only if it has no such field, or if it cannot be changed.
 
-// storedSetting is a setting, and the index of its field in a record.
+// storedSetting pairs a setting with the index of its field in a record.
 type storedSetting struct {
 	setting.Setting
 	index []int
@@ -54,7 +54,7 @@ func bindFields[Record any, Settings proto.Message]() (fields recordFields) {
 	return fields
 }
 
-// store copies the settings in m to a record, given by pointer. setting.Check must have accepted the settings.
+// store copies the settings in m to a record, which must be passed as a pointer. setting.Check must have accepted the settings.
 func (fields recordFields) store(m proto.Message, into any) {
 	for _, s := range fields {
 		switch f, v := reflect.ValueOf(into).Elem().FieldByIndex(s.index), s.In(m); {

@@ -22,7 +22,7 @@ const (
 	// defaultHeartbeat is assumed for a worker that announces no heartbeat interval, once it is
 	// disconnected and holds no packets.
 	defaultHeartbeat = 10 * time.Second
-	// maxPageBytes limits a page, unless a single worker is larger. gRPC clients accept 4 MiB by default.
+	// maxPageBytes limits the size of a page. Only a page with a single worker may be larger. gRPC clients accept 4 MiB by default.
 	maxPageBytes = 3 << 20
 )
 

@@ -54,8 +54,8 @@ func (a *Admin) DrainZone(ctx context.Context, q *waystationv1.DrainZoneRequest)
 	})
 }
 
-// changeZones applies the edit function to the zone settings and stores them. The function must change nothing if it fails, and
-// runs several times. A dry run comes first, so that a refused or needless request does not raise the feature level.
+// changeZones applies the edit function to the zone settings and stores them. The function is called several times, and must
+// change nothing if it fails. A dry run comes first, so that a refused or needless request does not raise the feature level.
 func (a *Admin) changeZones(ctx context.Context, field string, edit func(*meta.ZoneSettings) error) error {
 	v, err := a.views.current(ctx)
 	if err != nil {

@@ -34,8 +34,8 @@ type RoutedRelay interface {
 	// is closed when the routes change. The message is immutable. Both are nil while no routes are
 	// known.
 	Routes() (message []byte, changed <-chan struct{})
-	// CallLeaderOf makes a call to the leader of a repository's partition. If that is this node, it makes no call and
-	// local is true. response is a message or a *codec.Raw.
+	// CallLeaderOf makes a call to the leader of a repository's partition. If this node is the leader, it makes no call
+	// and returns true. The response must be a message or a *codec.Raw.
 	CallLeaderOf(ctx context.Context, repo, method string, request proto.Message, response any) (local bool, err error)
 }
 
@@ -112,8 +112,7 @@ type Cluster interface {
 	OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error)
 	// Describe lists the nodes and partitions. It queries each node, with a short timeout.
 	Describe(ctx context.Context) *waystationv1.DescribeClusterResponse
-	// DrainNode moves the replicas off a node, which is given by name or id. With undo, it cancels the
-	// drain.
+	// DrainNode moves the replicas off a node, which is given by name or id. If q.Undo is set, it cancels the drain instead.
 	DrainNode(ctx context.Context, q *waystationv1.DrainNodeRequest) (*waystationv1.DrainNodeResponse, error)
 	// RemoveNode removes a node from the cluster permanently.
 	RemoveNode(ctx context.Context, q *waystationv1.RemoveNodeRequest) (*waystationv1.RemoveNodeResponse, error)
@@ -121,10 +120,9 @@ type Cluster interface {
 	DeleteGroup(ctx context.Context, q *waystationv1.DeleteGroupRequest) (*waystationv1.DeleteGroupResponse, error)
 	// CreateGroup creates a consumer group, and returns once every partition knows it.
 	CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequest) (*waystationv1.CreateGroupResponse, error)
-	// UpdateGroup changes the settings that q has, and returns once every partition uses them.
+	// UpdateGroup changes the settings that are present in q, and returns once every partition uses them.
 	UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequest) (*waystationv1.UpdateGroupResponse, error)
-	// Groups returns the consumer groups of the request's namespace, sorted by name, as far as this node
-	// knows them.
+	// Groups returns the consumer groups of the request's namespace, sorted by name. It uses only this node's view, which may be out of date.
 	Groups(ctx context.Context) ([]*waystationv1.Group, error)
 	// ListWorkers lists the workers of one group or of all groups, on all nodes.
 	ListWorkers(ctx context.Context, q *waystationv1.ListWorkersRequest) (*waystationv1.ListWorkersResponse, error)

@@ -61,7 +61,7 @@ func NewCalls(relay Relay, delivery Delivery, cluster Cluster, health *Health, l
 	return c
 }
 
-// Limits returns the limits of packets and frames. They must not be changed.
+// Limits returns the limits of packets and frames. The caller must not change them.
 func (c *Calls) Limits() *wire.Limits { return &c.limits }
 
 // SetLogger sets the logger for problems that only the node's operator can fix. It must be called
@@ -79,7 +79,7 @@ func (c *Calls) checkNotDraining() error {
 // MaxListLen limits the settlements or leases in one unary request.
 const MaxListLen = 10_000
 
-// PullEncoded serves Pull and returns an encoded PullResponse. A drain of the node ends the wait.
+// PullEncoded serves Pull and returns an encoded PullResponse. It stops waiting when the node starts to drain.
 func (c *Calls) PullEncoded(ctx context.Context, q *waystationv1.PullRequest) (*codec.Raw, error) {
 	if err := c.checkNotDraining(); err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// This file has the API calls that need code in Calls in addition to a method of Cluster.
+// This file has the API calls that Cluster cannot serve alone, because they also need code in Calls.
 
 // OpenProducer serves the API call with the same name.
 func (c *Calls) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error) {

@@ -86,8 +86,7 @@ func deadLetterCommandOf(action repository.DeadAction, q interface {
 	return o
 }
 
-// redriveOrDiscard handles dead letters in pages of at most deadPageLen. With a rate limit, it divides each second's dead
-// letters into deadPagesPerSecond pages.
+// redriveOrDiscard handles dead letters in pages of at most deadPageLen. If the request has a rate limit, it handles deadPagesPerSecond pages in each second.
 const (
 	deadPageLen        = 1000
 	deadPagesPerSecond = 10

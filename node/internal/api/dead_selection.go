@@ -109,8 +109,8 @@ func (c *Calls) clusterID(ctx context.Context) string {
 	return c.cluster.Describe(ctx).GetClusterId()
 }
 
-// redriveOrDiscardNamed is like redriveOrDiscard, for a request that may list individual dead letters. It handles them one
-// after another, so that their new sequences follow the order of the list.
+// redriveOrDiscardNamed is like redriveOrDiscard, but the request may also list individual dead letters. It handles
+// them one after another, so that their new sequences follow the order of the list.
 func (c *Calls) redriveOrDiscardNamed(ctx context.Context, o query.DeadLetterCommand, letters []*waystationv1.DeadLetterRef, limit, rate uint32) (done query.DeadLetterProgress, err error) {
 	if len(letters) == 0 {
 		return c.redriveOrDiscard(ctx, o, limit, rate)
@@ -137,7 +137,7 @@ func (c *Calls) redriveOrDiscardNamed(ctx context.Context, o query.DeadLetterCom
 	return done, nil
 }
 
-// checkNamedLetters refuses an incomplete name, which would select more than one dead letter.
+// checkNamedLetters requires a repository and a sequence in each reference, because an incomplete reference would select several dead letters.
 func checkNamedLetters(letters []*waystationv1.DeadLetterRef) error {
 	if len(letters) > MaxNamedLetters {
 		return refuse.Invalid("letters", "are too many: at most 1,000 in one request")

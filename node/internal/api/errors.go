@@ -63,7 +63,7 @@ func ErrorOf(err error) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeInternal, Message: err.Error()}
 }
 
-// errorOfCall is like ErrorOf for a handler's error, which may be a gRPC status already.
+// errorOfCall is like ErrorOf, but also accepts a gRPC status, because a handler may return one.
 func errorOfCall(err error) *refuse.Refusal {
 	st, ok := status.FromError(err)
 	if !ok {
@@ -160,7 +160,7 @@ func RetryAfterHeader(e *refuse.Refusal) string {
 	return strconv.FormatInt(int64((e.RetryAfter+time.Second-1)/time.Second), 10)
 }
 
-// GRPCError converts err to a gRPC status, with a refusal's fields in the details. It returns a status or nil unchanged.
+// GRPCError converts err to a gRPC status whose details hold the refusal's fields. If err is nil or already a status, it is returned unchanged.
 func GRPCError(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err

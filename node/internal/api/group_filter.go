@@ -26,7 +26,7 @@ func KindPatterns(list []string) ([]string, error) {
 	return normalizePatterns("kinds", list, wire.DefaultLimits().Kind, func(kind string) (string, error) { return kind, nil })
 }
 
-// CheckNewPatterns is like setting.CheckNewPatterns for a field of a request. The error is a *refuse.Refusal.
+// CheckNewPatterns applies setting.CheckNewPatterns to a field of a request. The error is a *refuse.Refusal.
 func CheckNewPatterns(field string, list []string) error {
 	if len(strings.Join(list, ",")) > 2*repository.MaxPatternBytes {
 		return nil // a separate check refuses a list that is this long

@@ -21,7 +21,7 @@ type GRPC struct {
 	readers        sync.WaitGroup // the read loops of all streams
 	publishPermits *ReadPermits   // for unary requests that carry a packet
 	otherPermits   *ReadPermits   // separate, so that workers do not wait for publishers
-	scalerStreams  Shares[string] // the open streams of each connection, by the client's address and port
+	scalerStreams  Shares[string] // counts the open streams of each connection; the key is the client's address and port
 }
 
 // NewGRPC returns the gRPC interface for the given Calls. The second argument limits how many unary requests are read
@@ -81,7 +81,7 @@ func (g *GRPC) unary(call *apispec.Call) grpc.StreamHandler {
 	}
 }
 
-// encoded is like the method unary, for a call that encodes its own response so that packets are not decoded.
+// encoded is like GRPC.unary, but the call returns a response that is already encoded. This avoids decoding the packets.
 func encoded[Q proto.Message](call func(context.Context, Q) (*codec.Raw, error)) grpc.StreamHandler {
 	return func(_ any, stream grpc.ServerStream) error {
 		var request Q

@@ -56,8 +56,8 @@ func (c *Calls) SearchPackets(ctx context.Context, q *waystationv1.SearchPackets
 	return out, err
 }
 
-// shortenLookup applies the fields group and preview of q to an encoded LookupPacketResponse. It runs on the leader, and
-// again on the node that the client has called, because an older leader ignores these fields.
+// shortenLookup applies q.Group and q.Preview to an encoded LookupPacketResponse. It runs on the leader, and again on
+// the node that the client has called, because an older leader ignores these fields.
 func shortenLookup(raw *codec.Raw, q *waystationv1.LookupPacketRequest) (*codec.Raw, error) {
 	if q.GetGroup() == "" && q.GetPreview() == 0 {
 		return raw, nil
@@ -78,8 +78,8 @@ func onlyGroup[T interface{ GetGroup() string }](list []T, group string) []T {
 	return slices.DeleteFunc(list, func(x T) bool { return group != "" && x.GetGroup() != group })
 }
 
-// resolveVisible checks that the caller may see a repository's state, and resolves the repository's name. The bool reports
-// whether the caller may also read the data from senders and workers.
+// resolveVisible checks that the caller may see a repository's state, and resolves the repository's name. The bool
+// reports whether the caller may also read the data that senders and workers have written.
 func (c *Calls) resolveVisible(ctx context.Context, spelling string) (repo string, reads bool, err error) {
 	caller := access.FromContext(ctx)
 	if reads = caller.Has(access.Read) && caller.Reaches(spelling); !reads && !caller.Has(access.Monitor) {

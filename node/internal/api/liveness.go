@@ -71,8 +71,8 @@ func (v *liveness) mayBeBusy(now time.Time) bool {
 	return v.limit > 0 && (v.lastPulse.IsZero() || v.unheard(now) <= v.pulseInterval()+pulseSlack)
 }
 
-// onCheck updates the state of a silent worker. late is true if a lease renewal is overdue. lapsed is true if the
-// worker has been silent for the whole length of a lease.
+// onCheck updates the state of a silent worker. The argument late is true if a lease renewal is overdue. The argument
+// lapsed is true if the worker has been silent for the whole length of a lease.
 func (v *liveness) onCheck(now time.Time, late, lapsed bool) {
 	switch unheard := v.unheard(now); {
 	case lapsed,

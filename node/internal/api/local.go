@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/codec"
 )
 
-// Local makes unary calls inside the node, on behalf of a client. It runs the handlers of the gRPC server, so a call
-// is admitted, validated and audited as if it had arrived there. The context of a call must have the client's
-// headers as incoming metadata, and the client's connection as peer. Local implements grpc.ClientConnInterface.
+// Local makes unary calls inside the node, on behalf of a client. It runs the handlers of the gRPC server, so a call is
+// admitted, validated and audited as if it had arrived there. In a call's context, the incoming metadata must hold the
+// client's headers, and the gRPC peer must describe the client's connection. Local implements grpc.ClientConnInterface.
 type Local struct {
 	codec    *codec.Codec
 	handlers map[string]grpc.StreamHandler // keyed by the full gRPC method name

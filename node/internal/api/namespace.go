@@ -50,8 +50,8 @@ func UnknownNamespace(name string, names []string) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeNotFound, Field: nsmeta.Field, Message: fmt.Sprintf("there is no namespace %q: %s", name, remedy)}
 }
 
-// ErrorInNamespace adds the call's namespace to a "not found" error about a packet, repository or group, and to the
-// commands that any error suggests. It returns nil if there is nothing to add.
+// ErrorInNamespace adds the call's namespace to a "not found" error about a packet, repository or group. If any error
+// suggests a command, it also adds the namespace to that command. It returns nil if there is nothing to add.
 func ErrorInNamespace(ctx context.Context, err error) *refuse.Refusal {
 	if err == nil {
 		return nil

@@ -21,7 +21,7 @@ func packetName(q PacketRequest) query.PacketName {
 	return query.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrSequence: q.GetOrSequence()}
 }
 
-// UnorderedRepoOf returns the repository that the requested packet would have as an unordered packet. It returns "" if
+// UnorderedRepoOf returns the repository that the requested packet would be in if it were unordered. It returns "" if
 // the request cannot refer to an unordered packet, or already names that repository.
 func UnorderedRepoOf(q PacketRequest) string {
 	if q.GetSequence() != 0 || q.GetPacketId() == "" || q.GetRepoId() == "" || wire.IsUnorderedRepo(q.GetRepoId()) {
@@ -30,8 +30,8 @@ func UnorderedRepoOf(q PacketRequest) string {
 	return wire.UnorderedRepo(q.GetRepoId(), q.GetPacketId())
 }
 
-// FindPacket tries each meaning of a packet's name until the callback finds a packet: an id in the repository, the id of an unordered
-// packet, and (with or_sequence) a sequence. No single leader can do this, because the unordered packet is usually in another partition.
+// FindPacket calls the callback until it finds a packet. It treats the name first as an id in the repository, then as the id of an unordered packet,
+// and then, if or_sequence is set, as a sequence. No single leader can do this, because the unordered packet is usually in another partition.
 func FindPacket[T any](q PacketRequest, try func(repo string, name query.PacketName) (T, error)) (T, error) {
 	name, unordered := packetName(q), UnorderedRepoOf(q)
 	if unordered == "" {
@@ -51,8 +51,8 @@ func FindPacket[T any](q PacketRequest, try func(repo string, name query.PacketN
 	return x, unknown
 }
 
-// findPacket is like FindPacket, for reads. It can read a packet by sequence even while the unordered packet's partition is
-// unavailable. For a forwarded request it tries only the given repository, because the forwarding node tries the alternatives.
+// findPacket is like FindPacket, but is used only for reading. It can read a packet by sequence even while the unordered packet's partition
+// is unavailable. For a forwarded request it tries only the given repository, because the forwarding node tries the alternatives.
 func findPacket[T any](c *Calls, q PacketRequest, try func(repo string, name query.PacketName) (T, error)) (T, error) {
 	if _, routed := c.relay.(RoutedRelay); !routed {
 		return try(q.GetRepoId(), packetName(q))
@@ -78,8 +78,8 @@ func isUnknownID(err error) bool {
 	return ok && r.Code == refuse.CodeNotFound && r.Field == "packet_id"
 }
 
-// IsNoUnordered reports whether err means that no unordered packet exists in the repository from UnorderedRepoOf. An
-// invalid repo_id counts too, because the derived name is longer and may be invalid.
+// IsNoUnordered reports whether err means that no unordered packet exists in the repository that UnorderedRepoOf has
+// returned. It also returns true if repo_id was refused, because the derived name is longer and may be invalid.
 func IsNoUnordered(err error) bool {
 	r, ok := errors.AsType[*refuse.Refusal](err)
 	return isUnknownID(err) || ok && r.Code == refuse.CodeInvalidArgument && r.Field == "repo_id"

@@ -61,8 +61,8 @@ func reaches(caller *access.Caller, p *wire.Packet) bool {
 	return p.Bad != nil || len(p.Repo) == 0 || caller.Reaches(unsafe.String(&p.Repo[0], len(p.Repo))) // Reaches does not keep the name
 }
 
-// FilterFrame calls the check function for each packet, which the function may modify. It answers the refused packets and
-// removes them from f. If no packet remains, it releases f and returns false.
+// FilterFrame calls the check function for each packet. That function may modify the packet. FilterFrame answers the
+// refused packets and removes them from f. If no packet remains, it releases f and returns false.
 func FilterFrame(f *actors.Frame, sink actors.Sink, check func(*wire.Packet) *refuse.Refusal) bool {
 	var refused []actors.PublishResult
 	kept, indexes := f.Packets[:0], make([]uint64, 0, len(f.Packets))
@@ -132,7 +132,7 @@ func (c *Calls) offerRequest(ctx context.Context, f *actors.Frame, sink actors.S
 }
 
 // offerFrame offers the packets that the caller may publish. It blocks while the caller is above its rate, and
-// refuses the packets that would have to wait for more than maxWait. keepAlive is as in awaitRate.
+// refuses the packets that would have to wait for more than maxWait. awaitRate documents the argument keepAlive.
 func (c *Calls) offerFrame(ctx context.Context, caller *access.Caller, f *actors.Frame, sink actors.Sink, maxWait time.Duration, keepAlive func()) {
 	switch {
 	case !checkFrame(caller, f, sink), !c.completeFrame(ctx, f, sink):
@@ -227,7 +227,7 @@ func (c *Calls) awaitRate(ctx context.Context, caller *access.Caller, packets, b
 	return c.pause(ctx, caller, wait)
 }
 
-// pause waits for d. It fails if the call or its key ends, or the node starts to drain. caller may be nil.
+// pause waits for d. It fails if the call ends, its key becomes invalid, or the node starts to drain. The *access.Caller may be nil.
 func (c *Calls) pause(ctx context.Context, caller *access.Caller, d time.Duration) error {
 	select {
 	case <-time.After(d):

@@ -33,7 +33,7 @@ func (c *Calls) completeFrame(ctx context.Context, f *actors.Frame, sink actors.
 	return true
 }
 
-// needsCompletion is false for a packet that cannot be parsed or has no repository, because the relay refuses such packets.
+// needsCompletion reports whether completeFrame must change p. It is false if p is malformed or has no repository, because the relay refuses such packets.
 func needsCompletion(p *wire.Packet) bool {
 	return (p.Unordered || p.IDByContent || p.Depth != 0) && p.Bad == nil && len(p.Repo) > 0
 }
@@ -71,8 +71,8 @@ func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actor
 	})
 }
 
-// nameUnordered sets an unordered packet's id and its derived repository name. A packet from a mirror or a file that
-// already has a derived name keeps it, because an import assigns ids that are unique only within that repository.
+// nameUnordered sets an unordered packet's id and its derived repository name. A mirrored or imported packet may already
+// have a derived name. That name is kept, because an import assigns ids that are unique only within that repository.
 func (c *Calls) nameUnordered(p *wire.Packet) error {
 	base, err := reponame.Canonical(string(wire.BaseRepo(p.Repo)))
 	switch most := c.limits.RepoID - wire.UnorderedSuffixLen; {

@@ -27,12 +27,12 @@ type FrameCall struct {
 
 	mu      sync.Mutex
 	encoded []byte   // the results in the order of their arrival
-	spans   [][2]int // the position of each packet's result in the field encoded
+	spans   [][2]int // for each packet, the start and end of its result in FrameCall.encoded
 	missing int
 	nodes   []*waystationv1.RouteNode // the cluster's nodes; loaded when a refusal first names a leader
 }
 
-// Buffers returns the pool for the bodies of requests and responses in protobuf.
+// Buffers returns the buffer pool that is used for protobuf request and response bodies.
 func (c *Calls) Buffers() *codec.Pool { return c.buffers }
 
 // OfferFrame publishes a frame in the same way as PublishStream. It takes ownership of the body, which must come from the

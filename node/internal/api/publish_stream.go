@@ -110,7 +110,7 @@ func (p *publishStream) sendRoutes() (changed <-chan struct{}, err error) {
 	return changed, p.stream.SendMsg(&codec.Raw{Bytes: message})
 }
 
-// routes returns RoutedRelay.Routes for a namespace. It also works if the relay is not a RoutedRelay.
+// routes returns the result of RoutedRelay.Routes, adjusted for a namespace. It returns nil if the relay is not a RoutedRelay.
 func (c *Calls) routes(ns namespace.ID) (message []byte, changed <-chan struct{}, err error) {
 	r, ok := c.relay.(RoutedRelay)
 	if !ok {
@@ -258,7 +258,7 @@ func (p *publishStream) send(chunk []byte) (err error) {
 	return p.stream.SendMsg(&codec.Raw{Bytes: chunk, Release: func() { p.buffers.Put(&chunk) }})
 }
 
-// appendRateLimit adds the state of the caller's rate limit, if there is a limit, to an encoded PublishStreamResponse.
+// appendRateLimit adds the state of the caller's rate limit to an encoded PublishStreamResponse. It adds nothing if the caller has no limit.
 func appendRateLimit(response []byte, caller *access.Caller) ([]byte, error) {
 	r, ok := caller.Share().Tightest()
 	if !ok {

@@ -17,8 +17,8 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// ReadStored serves a LookupPacketRequest or a ReadPacketsRequest, and returns the encoded response. The last argument is the number of
-// copies of the response in memory while it is sent. All copies count against a budget until the response's Release is called.
+// ReadStored serves a LookupPacketRequest or a ReadPacketsRequest, and returns the encoded response. The last argument says how many
+// copies of the response will be in memory while it is sent. All copies count against a budget until the response's Release is called.
 func (c *Calls) ReadStored(ctx context.Context, request proto.Message, copies int) (*codec.Raw, error) {
 	if q, ok := request.(*waystationv1.ReadPacketsRequest); ok && q.GetWaitMs() > 0 {
 		if err := c.awaitPacket(ctx, q); err != nil { // wait before taking a read permit, so that the wait does not block other reads
@@ -83,7 +83,7 @@ func (c *Calls) lookupIn(ctx context.Context, spelling string, name query.Packet
 const (
 	// leaderWait is how long awaitPacket waits at one leader before it looks up the leader again.
 	leaderWait = 2 * time.Second
-	// minLeaderWait prevents a busy loop in awaitPacket if the leader is older and returns without waiting.
+	// minLeaderWait prevents a busy loop in awaitPacket if the leader runs an older version, which returns without waiting.
 	minLeaderWait = 50 * time.Millisecond
 )
 

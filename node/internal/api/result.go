@@ -62,8 +62,8 @@ func (c *Calls) awaitResult(ctx context.Context, q query.ResultQuery) (*waystati
 	return namedResult(x, spelling, q.Group), nil
 }
 
-// awaitIn resolves a repository's name, and calls the wait function with the result. A drain of the node cancels the wait,
-// so that the client continues on another node.
+// awaitIn resolves a repository's name, and passes the resolved name to the given function. If the node starts to
+// drain, that function is canceled, so that the client continues on another node.
 func awaitIn[T any](ctx context.Context, c *Calls, spelling string, wait func(ctx context.Context, repo string) (T, error)) (x T, err error) {
 	waitCtx, done := c.untilDrain(ctx)
 	defer done()
@@ -77,8 +77,8 @@ func awaitIn[T any](ctx context.Context, c *Calls, spelling string, wait func(ct
 	return x, err
 }
 
-// namedResult copies x, because the cache shares x, and sets the copy's repository and group. The copy is shallow,
-// because proto.Clone would copy the whole result for each read.
+// namedResult returns a copy of x in which the repository and the group are set. It must not change x, because the
+// cache shares x. The copy is shallow, because proto.Clone would copy the whole result for each read.
 func namedResult(x *waystationv1.PacketResult, repo, group string) *waystationv1.PacketResult {
 	out := &waystationv1.PacketResult{}
 	x.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {

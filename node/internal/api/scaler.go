@@ -19,8 +19,8 @@ import (
 
 // DemandMeter measures demand in the whole cluster, and forecasts it.
 type DemandMeter interface {
-	// Measure returns the demand of a group in the namespace of ctx. It returns an error, never 0, if the
-	// demand is unknown. onlyActive is as in peerv1.DemandQuery.
+	// Measure returns the demand of a group in the namespace of ctx. It returns an error, never 0, if the demand is
+	// unknown. peerv1.DemandQuery documents the argument onlyActive.
 	Measure(ctx context.Context, group string, onlyActive bool) (*peerv1.GroupDemand, error)
 	// Expect returns the highest demand that is forecast within the given duration from now, or 0 if there is no forecast.
 	Expect(ctx context.Context, group string, ahead time.Duration) (uint64, error)

@@ -36,9 +36,8 @@ type Unimplemented struct {
 	waystationv1.UnimplementedWaystationServer
 }
 
-// SetManagement adds the management calls. m serves every call for which Calls has no method, in the namespace of the
-// call's context. The DemandMeter serves KEDA's scaler, and may be nil. SetManagement must be called before the first API
-// call.
+// SetManagement adds the management calls. If Calls has no method for a call, m serves that call, and takes the namespace from
+// the context. The DemandMeter serves KEDA's scaler, and may be nil. SetManagement must be called before the first API call.
 func (c *Calls) SetManagement(m waystationv1.WaystationServer, demand DemandMeter) {
 	c.management, c.demand, c.service = m, demand, managedService{c, managementCalls{m}}
 }
@@ -61,7 +60,7 @@ func (c *Calls) Invoke(ctx context.Context, call *apispec.Call, read func(reques
 	return response, err
 }
 
-// generatedHandlers returns, by name, the generated functions that decode a request and call its method.
+// generatedHandlers maps each call's name to its generated handler, which decodes the request and calls the method.
 func generatedHandlers() map[string]grpc.MethodHandler {
 	handlers := map[string]grpc.MethodHandler{}
 	for _, m := range waystationv1.Waystation_ServiceDesc.Methods {

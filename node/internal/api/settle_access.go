@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// admitSettlements checks the settlements that publish next packets. It returns the admitted settlements in order, and a
-// reply for each refused settlement with its index in the input. It may wait briefly for the caller's rate limit.
+// admitSettlements checks the settlements that publish next packets. It returns the admitted settlements in order. For each refused
+// settlement, it returns a reply that contains the settlement's index in the input. It may wait briefly for the caller's rate limit.
 func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement) (admitted []delivery.Settlement, refused []delivery.SettleReply) {
 	first := 0
 	for first < len(list) && len(list[first].Next) == 0 {

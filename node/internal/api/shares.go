@@ -2,11 +2,11 @@ package api
 
 import "sync"
 
-// TeamShare is the divisor that gives one owner a quarter of a node's buffers. An owner is a namespace with limits, or an
-// address without a key. Without this cap, one owner's slow requests could fill the buffers without exceeding any limit.
+// TeamShare limits each owner to a quarter (1/TeamShare) of a node's buffers. An owner is either a namespace that has limits, or the
+// address of a client that has no key. Without this cap, one owner's slow requests could fill the buffers without exceeding any limit.
 const TeamShare = 4
 
-// Shares counts how much of one resource each owner holds. The zero value is ready for use.
+// Shares tracks how much of one resource each owner holds. The zero value is ready for use.
 type Shares[Owner comparable] struct {
 	mu   sync.Mutex
 	held map[Owner]int64

@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// A split stream is the call Work over HTTP/1.1, where a client cannot write a request while it reads the response.
+// A split stream implements the API call Work over HTTP/1.1, where a client cannot write a request while it reads the response.
 //
 //  1. The worker's first request opens the stream. ServeWork gives it an id, lists it in Streams, and runs the same
 //     workStream as gRPC does. The responses go into the body of that request's answer.
@@ -43,7 +43,7 @@ var ErrStreamEnded = &refuse.Refusal{
 
 // ResponseSender sends the responses of a split stream. One goroutine calls it.
 type ResponseSender interface {
-	// Begin sends the stream's id, and the pulse interval unless it is 0. After Begin, the HTTP status can no longer report an error.
+	// Begin sends the stream's id. It also sends the pulse interval if that is not 0. After Begin, the HTTP status can no longer report an error.
 	Begin(id string, pulseInterval time.Duration) error
 	// Send sends a *codec.Raw or a proto.Message. It blocks while the worker does not read.
 	Send(message any) error
@@ -72,7 +72,7 @@ func (c *Calls) SetStreams(s *Streams) { c.streams = s }
 // Streams returns the list of the split streams.
 func (c *Calls) Streams() *Streams { return c.streams }
 
-// ServeWork serves a split stream until it ends. The first request must have the field open. The error is nil for a clean end.
+// ServeWork serves a split stream until it ends. The field Open must be set in the first request. It returns nil if the stream ends normally.
 func (c *Calls) ServeWork(ctx context.Context, first *waystationv1.WorkRequest, out ResponseSender) error {
 	var reader sync.WaitGroup
 	defer reader.Wait()

@@ -16,9 +16,9 @@ import (
 // silent if it has sent nothing between two checks.
 const stallChecksPerLease = 8
 
-// stallGuard wraps a worker's session, and reacts when the worker falls silent. It is used if the worker has set WorkOpen.stall_ms or
-// heartbeat_ms. With stall_ms, a handler may block the worker's whole process, so the guard renews half-expired leases while the
-// worker may be busy (see liveness). The guard runs on a timer, because the stream's sender blocks if the worker does not read.
+// stallGuard wraps a worker's session, and reacts when the worker falls silent. It is used if the worker has set WorkOpen.stall_ms
+// or heartbeat_ms. If stall_ms is set, a handler may block the worker's whole process, so the guard renews half-expired leases while
+// the worker may be busy (see liveness). The guard runs on a timer, because the stream's sender blocks if the worker does not read.
 //
 // A silent worker gets no new leases until its next request. Otherwise a frozen worker would get its expired packets
 // again, and use up their attempts. The worker keeps its read-ahead packets, because the node cannot know which packets
@@ -32,7 +32,7 @@ type stallGuard struct {
 	creditMu  sync.Mutex // orders calls of Session.SetCredit; taken before mu
 	credit    uint32     // as requested by the worker
 	paused    bool
-	withdrawn bool // the guard has drained the session
+	withdrawn bool // true once the guard has drained the session
 
 	mu     sync.Mutex
 	worker liveness
@@ -137,7 +137,7 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 	return dst
 }
 
-// localExpiry converts a lease's expiry, which may come from another node's clock, to local time. It prefers a time that is too early.
+// localExpiry converts a lease's expiry, which may come from another node's clock, to local time. If in doubt, it returns an earlier time.
 func localExpiry(expiresMs int64, length time.Duration, now time.Time) time.Time {
 	return now.Add(min(max(time.UnixMilli(expiresMs).Sub(now), 0), length))
 }
@@ -229,8 +229,8 @@ func (g *stallGuard) check() {
 		g.paused = true
 		g.Session.SetCredit(1) // this stops deliveries, because the worker's packets use up the credit even after their leases expire
 	}
-	// Credit cannot be 0, so an idle worker would still get one packet unless its session is drained. A variant's
-	// worker must get that packet, because the lease's expiry moves the variant's repositories to the stable workers.
+	// Credit cannot be 0, so an idle worker would still get one packet unless its session is drained. The session of a variant's worker
+	// is not drained, because the expiry of that packet's lease is needed to move the variant's repositories to the stable workers.
 	if state == unresponsive && !g.withdrawn && !g.pinged && !g.inVariant && g.worker.limit > 0 && g.Held() == 0 {
 		g.withdrawn = true
 		g.Drain()
@@ -240,8 +240,7 @@ func (g *stallGuard) check() {
 	}
 }
 
-// takeDue returns the leases to renew now and the worker's state, forgets the expired leases, and schedules the next
-// check.
+// takeDue returns the leases that must be renewed now, and the worker's state. It also forgets the expired leases and schedules the next check.
 func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.Liveness) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -42,7 +42,7 @@ func TestFailedSendEndsAWorkStream(t *testing.T) {
 }
 
 func TestFailedSendEndsAPublishStream(t *testing.T) {
-	for i := 1; i < 4; i++ { // fail each send after the initial routes in turn: one receipt and two route updates
+	for i := 1; i < 4; i++ { // each iteration fails a different send: the receipt, or one of the two route updates
 		testkit.Bubble(t, func(t *testing.T) {
 			g := NewGRPC(NewCalls(movingRelay{&routedRelay{Relay: &apitest.Relay{}}}, nil, nil, NewHealth(nil), wire.DefaultLimits()), 0)
 			s := startStream(t, g, g.publishStream)

@@ -13,22 +13,22 @@ import (
 type Window struct {
 	// Mutex also guards the stream's queued answers.
 	sync.Mutex
-	// Wake wakes the sender. Its capacity is 1.
+	// The channel Wake wakes the sender. Its capacity is 1.
 	Wake chan struct{}
 
 	ctx       context.Context // the stream's context
-	limit     int             // the maximum of unanswered + unsent
+	limit     int             // the upper limit for the sum of the fields unanswered and unsent
 	unread    *unreadAnswers  // shared by all clients' streams; nil if the node's limit does not apply
 	roomFreed chan struct{}   // wakes Reserve; capacity 1
 
 	unanswered int   // requests that are reserved and not yet answered
 	unsent     int   // answers not yet sent
-	readerDone bool  // no more requests are accepted
+	readerDone bool  // true once the stream accepts no more requests
 	readErr    error // why reading ended; io.EOF if the client closed its side
-	closed     bool  // the sender has returned, so answers are dropped
+	closed     bool  // true once the sender has returned; answers are then dropped
 }
 
-// NewWindow returns a stream's window, with the given maximum of open requests.
+// NewWindow returns a window that limits a stream to the given number of open requests.
 func NewWindow(ctx context.Context, limit int) *Window {
 	return &Window{ctx: ctx, limit: limit, Wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1)}
 }
@@ -59,7 +59,7 @@ func (w *Window) Reserve(n int) bool {
 	}
 }
 
-// AnsweredAndUnlock counts n answers that the caller has queued under the lock, unlocks w and wakes the sender.
+// AnsweredAndUnlock records that the caller has queued n answers while it held the lock. It then unlocks w and wakes the sender.
 func (w *Window) AnsweredAndUnlock(n int) {
 	w.unanswered -= n
 	if !w.closed {
@@ -92,7 +92,7 @@ func (w *Window) EndReading(cause error) {
 	cadence.Wake(w.Wake)
 }
 
-// State reports whether all answers are sent, and whether and why reading has ended. The caller holds the lock.
+// State reports whether all answers are sent and whether reading has ended. The error says why reading has ended. The caller must hold the lock.
 func (w *Window) State() (idle, readerDone bool, cause error) {
 	return w.unanswered+w.unsent == 0, w.readerDone, w.readErr
 }

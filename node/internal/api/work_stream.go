@@ -41,7 +41,7 @@ type workTransport interface {
 	Context() context.Context
 	// SendMsg sends a *codec.Raw or a proto.Message.
 	SendMsg(m any) error
-	// receive blocks for the next request. The error is io.EOF once the worker has closed its side.
+	// receive waits for the next request. The error is io.EOF once the worker has closed its side.
 	receive() (*waystationv1.WorkRequest, error)
 }
 
@@ -80,8 +80,7 @@ func newWorkStream(c *Calls, stream workTransport) *workStream {
 
 func (w *workStream) namespace() namespace.Ref { return namespace.FromContext(w.stream.Context()) }
 
-// run serves the stream, beginning with its first request. wg tracks the goroutine of readLoop. The callback, unless
-// nil, runs before the first response.
+// run serves the stream, beginning with its first request. wg tracks the goroutine of readLoop. If the callback is not nil, it runs before the first response.
 func (w *workStream) run(first *waystationv1.WorkRequest, wg *sync.WaitGroup, opened func() error) error {
 	if err := w.open(first); err != nil {
 		return err

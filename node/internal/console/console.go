@@ -1,6 +1,5 @@
-// Package console has the built files of the web console, and serves them. They are the same for every viewer and
-// need no key, because the page gets all its data from the public HTTP API. The sources are in console/ at the
-// root of the repository, whose build writes dist.
+// Package console has the built files of the web console, and serves them. They are the same for every viewer and need no key, because the page
+// gets all its data from the public HTTP API. The sources are in console/ at the root of the repository. Building them writes the folder dist.
 package console
 
 import (
@@ -24,7 +23,7 @@ var dist embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
 	"form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Files are the console's files, by the path of their URL.
+// Files maps each URL path to one of the console's files.
 type Files map[string]*File
 
 // Embedded returns the files in the binary. Each is read and compressed at its first use.
@@ -40,7 +39,7 @@ func Embedded() Files {
 	return files
 }
 
-// File is one file of the console, an http.Handler for GET and HEAD. It is safe for concurrent use.
+// File is one file of the console. It implements http.Handler for GET and HEAD. It is safe for concurrent use.
 type File struct {
 	contentType, cacheControl string
 	plain, gzipped            func() []byte
@@ -59,7 +58,7 @@ func newFile(name string) *File {
 	return f
 }
 
-// contentType does not use package mime, whose answers depend on the machine's settings.
+// contentType returns a file's media type. It avoids package mime, because that package's results depend on the machine's settings.
 func contentType(name string) string {
 	return cmp.Or(map[string]string{
 		".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8",
@@ -96,7 +95,7 @@ func (f *File) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Write(body)
 }
 
-// acceptsGzip reports whether the values of Accept-Encoding name gzip, with a weight other than 0.
+// acceptsGzip reports whether the Accept-Encoding header lists gzip and gives it a weight other than 0.
 func acceptsGzip(values []string) bool {
 	for coding := range strings.SplitSeq(strings.ToLower(strings.Join(values, ",")), ",") {
 		if name, parameter, _ := strings.Cut(coding, ";"); strings.TrimSpace(name) == "gzip" {

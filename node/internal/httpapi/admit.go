@@ -91,7 +91,7 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, caller *access.C
 	return r, nil
 }
 
-// identify finds the caller's key: in the Authorization header, in a console session, or by a webhook's signature.
+// identify determines the caller's key from the Authorization header, a console session, or a webhook's signature.
 func (h *Handler) identify(w http.ResponseWriter, r *http.Request, caller *access.Caller, isWebhook bool, named []string, p requestParams) error {
 	authorization, repo := r.Header["Authorization"], p.name
 	if apikey.Contains(r.RequestURI) {

@@ -38,7 +38,7 @@ type scriptBackend struct {
 	flip    bool  // inverts the booleans of answers
 	items   bool  // settlements and renewals are refused one by one
 	padding int   // bytes added to the content of stored packets
-	// depth, unless 0, limits the nesting of messages, and leaves all strings, numbers and booleans empty.
+	// If depth is not 0, messages are nested only to that depth, and all strings, numbers and booleans stay empty.
 	depth int
 }
 

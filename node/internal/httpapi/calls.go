@@ -39,7 +39,7 @@ func (h *Handler) writeResponse(w http.ResponseWriter, request, response proto.M
 	h.writeMessage(w, status, apijson.Options{Request: request}, response)
 }
 
-// isUnfinished reports whether the operation is still in progress. It applies to the routes with HttpRoute.accepted.
+// isUnfinished reports whether the operation is still in progress. It is used for the routes that set HttpRoute.accepted.
 func isUnfinished(response proto.Message) bool {
 	switch x := response.(type) {
 	case *waystationv1.ErasePacketResponse:
@@ -97,8 +97,8 @@ func (h *Handler) erase(w http.ResponseWriter, r *http.Request, p requestParams)
 	return h.serveCall(w, r, p)
 }
 
-// cancel responds with 409 if the packet was no longer waiting, so that a script that checks only the status sees a
-// failure. An erase uses the same path, because an extra path segment could be part of a repository's name.
+// cancel responds with 409 if the packet was no longer waiting, because some scripts check only the status. An erase
+// uses the same path, because an extra path segment could be part of a repository's name.
 func (h *Handler) cancel(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	if _, err := parseBool("erase", p.query.Get("erase")); err != nil && p.query.Has("erase") {
 		return err

@@ -26,7 +26,7 @@ func isFromConsole(r *http.Request) bool { return r.Header[consoleHeader] != nil
 
 var errConsoleOff = &refuse.Refusal{Code: refuse.CodeNotFound, Message: "the console is turned off on this node: start it without --console=false"}
 
-// consoleFile returns the file that a request asks for, or nil.
+// consoleFile returns the requested file of the console, or nil.
 func (h *Handler) consoleFile(r *http.Request) *console.File {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return nil
@@ -101,14 +101,14 @@ func (h *Handler) signOut(w http.ResponseWriter, r *http.Request, _ requestParam
 	return nil
 }
 
-// setCookie omits the cookie's path. The browser then uses the folder of the requested URL: /v1, including any prefix that a proxy removes.
+// setCookie sets the session cookie without a path. The browser then uses the requested URL's folder, which is /v1 preceded by any prefix of a proxy.
 func (h *Handler) setCookie(w http.ResponseWriter, r *http.Request, token string, maxAgeSeconds int) {
 	http.SetCookie(w, &http.Cookie{
 		Name: h.cfg.Gate.SessionCookie(), Value: token, MaxAge: maxAgeSeconds, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: browserUsesTLS(r),
 	})
 }
 
-// browserUsesTLS trusts the request's headers, because a false header only harms the sender's own session.
+// browserUsesTLS reports whether the browser uses HTTPS. It trusts the request's headers, because a false header only harms the sender's own session.
 func browserUsesTLS(r *http.Request) bool {
 	if origin := r.Header.Get("Origin"); strings.HasPrefix(origin, "http") { // behind a proxy, the connection does not show the browser's scheme
 		return strings.HasPrefix(origin, "https:")

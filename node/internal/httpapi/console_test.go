@@ -24,7 +24,7 @@ import (
 	"github.com/waystation/waystation/node/internal/console"
 )
 
-// consoleFixture is a node that requires keys and is configured as not on loopback. It has one key with the publish permission.
+// consoleFixture is a node that requires keys and whose configured address is not loopback. It has one key with the publish permission.
 type consoleFixture struct {
 	*fixture
 	t      *testing.T
@@ -49,7 +49,7 @@ func (f *consoleFixture) signIn(headers ...string) *http.Cookie {
 	return testkit.Must(http.ParseSetCookie(header.Get("Set-Cookie")))
 }
 
-// want makes a request as the console, and checks the status and a part of the answer.
+// want sends a request in the same way as the console, and checks the status and a part of the answer.
 func (f *consoleFixture) want(c *http.Cookie, route string, status int, part string, headers ...string) http.Header {
 	f.t.Helper()
 	method, path, _ := strings.Cut(route, " ")
@@ -141,7 +141,7 @@ func TestChangedCookieIsRefused(t *testing.T) {
 	})
 }
 
-// A key's hash must not be enough to sign in, because backups contain the hash. The test also fixes the token's format for rolling updates.
+// A key's hash must not be enough to sign in, because backups contain the hash. The test also pins the token's format, which rolling updates need.
 func TestHashAloneMakesNoSession(t *testing.T) {
 	withConsole(t, func(t *testing.T, f *consoleFixture) {
 		c, hash := f.signIn(), apikey.HashOf(f.key)

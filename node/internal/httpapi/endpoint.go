@@ -24,7 +24,7 @@ type endpoint struct {
 	reads   requestParts
 	rule    *access.Rule
 	route   *apispec.Route // nil for the profiling endpoints
-	variant *endpoint      // a second endpoint with the same method and path, which a URL parameter selects
+	variant *endpoint      // a second endpoint that has the same method and path; a URL parameter selects it
 }
 
 func newEndpoint(route *apispec.Route, rule *access.Rule, handle httpHandler) endpoint {
@@ -46,7 +46,7 @@ func newEndpoint(route *apispec.Route, rule *access.Rule, handle httpHandler) en
 	return e
 }
 
-// selectVariant returns the endpoint's variant if the request selects it, and otherwise the endpoint.
+// selectVariant returns the endpoint's variant if the request selects it. Otherwise it returns e.
 func (e *endpoint) selectVariant(r *http.Request) *endpoint {
 	if e.variant != nil && slices.ContainsFunc(e.variant.route.Parameters, func(p apispec.Parameter) bool {
 		return p.Value != "" && r.URL.Query().Get(p.Name) == p.Value

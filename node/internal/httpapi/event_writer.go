@@ -12,12 +12,12 @@ import (
 
 const (
 	eventStreamType = "text/event-stream"
-	// reconnectDelay is the least time after which an EventSource reconnects.
+	// reconnectDelay is the minimum time that an EventSource waits before it reconnects.
 	reconnectDelay = time.Second
 )
 
-// interruptEventSource reports a temporary refusal as a stream that ends at once, if the client may be an EventSource. An
-// EventSource reconnects when a stream ends, but never after a status other than 200. Other errors are returned unchanged.
+// interruptEventSource handles a temporary refusal if the client may be an EventSource: it sends a stream that ends at once. An
+// EventSource reconnects when a stream ends, but gives up after any status other than 200. Other errors are returned unchanged.
 func (h *Handler) interruptEventSource(w http.ResponseWriter, r *http.Request, err error) error {
 	if err == nil || !api.ErrorOf(err).Retriable() || !slices.Contains(mediaTypes(r.Header["Accept"]), eventStreamType) {
 		return err
@@ -27,7 +27,7 @@ func (h *Handler) interruptEventSource(w http.ResponseWriter, r *http.Request, e
 	return nil
 }
 
-// eventWriter writes a response of server-sent events.
+// eventWriter writes a response that consists of server-sent events.
 type eventWriter struct {
 	w     http.ResponseWriter
 	grace time.Duration // the write timeout for each chunk of writeChunkBytes
@@ -73,8 +73,8 @@ func beginStreaming(w http.ResponseWriter, contentType string) {
 	w.WriteHeader(http.StatusOK)
 }
 
-// flush sends the pending events, or a comment as a heartbeat if there are none. If the reader does not read, it fails after the
-// grace period. The heartbeat has no blank line, because a blank line makes some readers forget their last id.
+// flush sends the pending events. If there are none, it sends a comment as a heartbeat. If the reader does not read, flush
+// fails after the grace period. The heartbeat has no blank line, because a blank line makes some readers forget their last id.
 func (e *eventWriter) flush() error {
 	b, control := e.events, http.NewResponseController(e.w)
 	if e.events = nil; len(b) == 0 {

@@ -82,7 +82,7 @@ func serve(t testing.TB, h http.Handler, r *http.Request) *timedWriter {
 	return w
 }
 
-// newRequest returns a request with these names and values as its headers.
+// newRequest returns a request. The last arguments are pairs of a header's name and its value.
 func newRequest(ctx context.Context, method, path, body string, headers ...string) *http.Request {
 	r := httptest.NewRequestWithContext(ctx, method, "http://127.0.0.1"+path, strings.NewReader(body))
 	for pair := range slices.Chunk(headers, 2) {
@@ -114,7 +114,7 @@ func (f *fixture) dial(t *testing.T, header, body string) net.Conn {
 	return conn
 }
 
-// answerOn reads the answer to a publish.
+// answerOn reads the response to a publish request from the connection.
 func answerOn(t *testing.T, conn net.Conn) (status int, body string) {
 	t.Helper()
 	resp, err := http.ReadResponse(bufio.NewReader(conn), newRequest(t.Context(), "POST", "/v1/repos/a/packets", ""))

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// A frame has one byte of type, the payload's length in four bytes (big-endian), and the payload.
+// A frame consists of its type (one byte), the payload's length (four bytes, big-endian), and the payload.
 const (
 	frameResponse = 0
 	frameEnd      = 1
@@ -25,7 +25,7 @@ const (
 
 var errStreamBroken = api.Unavailable("the worker has disconnected, or has stopped reading its stream; open a new one", 100*time.Millisecond)
 
-// frameWriter writes a response of frames. It implements api.ResponseSender.
+// frameWriter writes a response that consists of frames. It implements api.ResponseSender.
 type frameWriter struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
@@ -56,7 +56,7 @@ func (f *frameWriter) Send(message any) error {
 	return fmt.Errorf("send %T: not a message", message)
 }
 
-// end writes the last frame. e is nil for a clean end.
+// end writes the last frame. e is nil if the stream has ended normally.
 func (f *frameWriter) end(e *waystationv1.Error) {
 	_ = f.writeMessage(frameEnd, e) // the error is ignored, because the connection may already be broken
 }
@@ -69,8 +69,8 @@ func (f *frameWriter) writeMessage(kind byte, m proto.Message) error {
 	return f.write(kind, &codec.Raw{Bytes: b})
 }
 
-// write writes a frame and flushes it. A payload with parts is joined first, because net/http would make a chunk and
-// several system calls of each part.
+// write writes a frame and flushes it. If the payload has several parts, they are joined first, because net/http
+// would send each part as a separate chunk, which takes several system calls.
 func (f *frameWriter) write(kind byte, payload *codec.Raw) error {
 	if payload.Release != nil {
 		defer payload.Release()

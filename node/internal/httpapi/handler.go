@@ -34,7 +34,7 @@ type Config struct {
 	Logger  *slog.Logger
 	// GroupMetrics returns the handler for the metrics of a group's remaining work, by its stored name.
 	GroupMetrics func(group string) http.Handler
-	// ToolWaits lists the MCP tool calls that wait on this node. CancelToolCall cancels such a call on any node. Set both fields or neither.
+	// ToolWaits lists this node's waiting MCP tool calls. CancelToolCall cancels such a call on any node. Set both fields or neither.
 	ToolWaits      *ToolWaits
 	CancelToolCall func(context.Context, *peerv1.CancelToolCallRequest)
 	// BodyBytes limits the memory for all request bodies together.
@@ -52,7 +52,7 @@ type Config struct {
 	TrustedOrigins []string
 }
 
-// Handler is the HTTP/JSON interface, an http.Handler.
+// Handler serves the HTTP/JSON interface. It implements http.Handler.
 type Handler struct {
 	calls      *api.Calls
 	cfg        Config
@@ -64,7 +64,7 @@ type Handler struct {
 	bodyLine   waitLine                  // webhooks that wait for bodyBudget
 	paths      map[string]*pathEndpoints // keyed by path pattern, in which {} stands for a variable segment
 	profiles   *pathEndpoints            // nil unless the node listens on loopback
-	mcpServer  func() http.Handler       // built at its first use
+	mcpServer  func() http.Handler       // returns the MCP handler, which is built on the first call
 
 	// These fields limit the memory of webhooks whose signature is not checked yet (see unverified.go).
 	unverifiedBudget, wholeBudget     *api.ByteBudget
@@ -73,7 +73,7 @@ type Handler struct {
 	unverifiedLine                    waitLine
 
 	secrets       *webhook.Secrets
-	offeredShares api.Shares[string] // the bytes of each repository's webhooks that are being offered to the relay
+	offeredShares api.Shares[string] // for each repository, the total size of the webhooks that are being offered to the relay
 	offerLine     waitLine
 
 	maxBodyPause, bodyGracePeriod, writeGracePeriod, webhookWait time.Duration
@@ -201,13 +201,13 @@ func (h *Handler) logInternal(e *refuse.Refusal) {
 
 // writeMessage responds with m as JSON. It must be a handler's last use of w.
 func (h *Handler) writeMessage(w http.ResponseWriter, status int, options apijson.Options, m proto.Message) {
-	size := proto.Size(m) // JSON is about three times this size for small packets (field names), and a third larger for large packets (base64)
+	size := proto.Size(m) // in JSON, field names make small packets about three times this size, and base64 makes large packets a third larger
 	body := options.Append(make([]byte, 0, 256+min(3*size, size/3*4+64<<10)), m)
 	w.Header().Set("Content-Type", "application/json")
 	h.writeBody(w, status, append(body, '\n'))
 }
 
-// writeJSON is like writeMessage, for the few responses that are not protobuf messages.
+// writeJSON is like writeMessage, but is used for the few responses that are not protobuf messages.
 func (h *Handler) writeJSON(w http.ResponseWriter, status int, v map[string]string) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)

@@ -24,7 +24,7 @@ import (
 // list that is too long gets the more helpful error from the settings check.
 const maxListedValues = repository.MaxPatterns + 1
 
-// createParts creates the nested messages of m that every request has: inlined messages, and messages that the JSON always shows.
+// createParts creates the nested messages that must always exist in m. These are the inlined messages, and those that always appear in the JSON.
 func createParts(m protoreflect.Message, keys []*apijson.Key) {
 	for _, k := range keys {
 		if owner := ownerOf(m, k); k.Keys != nil && k.Options.GetShown() == waystationv1.JsonField_ALWAYS {
@@ -41,7 +41,7 @@ func ownerOf(m protoreflect.Message, k *apijson.Key) protoreflect.Message {
 	return m
 }
 
-// message reads a JSON object with the given keys into m. The limits apply to any packets in the object.
+// The method message reads a JSON object into m. The object may have the given keys. The limits apply to any packets in the object.
 func (r *jsonReader) message(m protoreflect.Message, keys []*apijson.Key, l *wire.Limits) {
 	ignoresNull := slices.ContainsFunc(keys, (*apijson.Key).IgnoresNull)
 	r.object(func(name string) {
@@ -146,7 +146,7 @@ func (r *jsonReader) rate(m protoreflect.Message, f protoreflect.FieldDescriptor
 	}
 }
 
-// count reads a number with the given bit size, or a string such as "40k", which it passes to the parse function.
+// count reads either a number that fits the given bit size, or a string such as "40k". It passes a string to the given function for parsing.
 func (r *jsonReader) count(size int, parse func(string) (uint64, error)) uint64 {
 	if r.peek() != '"' {
 		return r.number(size)
@@ -164,8 +164,8 @@ func (r *jsonReader) count(size int, parse func(string) (uint64, error)) uint64 
 	return n
 }
 
-// settingDuration reads the duration of a setting. It refuses "", which is probably an unset
-// variable: read as 0s, it would turn off a group's time to live.
+// settingDuration reads the duration of a setting. It refuses "", which is probably an unset variable. If "" were
+// read as 0s, it would turn off a group's time to live.
 func (r *jsonReader) settingDuration() *durationpb.Duration {
 	if r.peek() == '"' && bytes.HasPrefix(r.data[r.offset:], []byte(`""`)) {
 		r.fail(`is empty: give a duration such as "90s", or leave the field out`)

@@ -16,7 +16,7 @@ type deliveryCalls interface {
 	WriteOutput(context.Context, *waystationv1.WriteOutputRequest) (*waystationv1.WriteOutputResponse, error)
 }
 
-// management returns b as a server, with its methods of api.Delivery hidden.
+// management wraps b in a server that hides b's implementation of api.Delivery.
 func (b *scriptBackend) management() waystationv1.WaystationServer {
 	type deeper struct{ *scriptBackend }
 	return struct {

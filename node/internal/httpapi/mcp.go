@@ -31,15 +31,14 @@ import (
 	"github.com/waystation/waystation/node/internal/httpapi/mcptools"
 )
 
-// A request to /mcp is admitted twice. The request itself needs any valid key, and passes the guards and limits of
-// every route. Each call that its tool then makes goes through api.Local with the request's credentials, and is
-// admitted like the same call over gRPC. The SDK sees the request only once its body is in memory, and its response
-// is buffered, so that the deadlines and the budget for bodies are those of the other routes.
+// A request to /mcp is admitted twice. The request itself needs any valid key, and passes the guards and limits of every route. Each call that its
+// tool then makes goes through api.Local with the request's credentials, and is admitted like the same call over gRPC. The SDK sees the request only
+// once its body is in memory, and its response is buffered, so that the same deadlines and the same memory budget apply as on the other routes.
 
 const (
 	mcpPath = "/mcp"
-	// maxMCPBytes limits a request body, and is far more than a model writes in one call. The SDK decodes a body several times, so
-	// each body counts mcpCopies times against the memory budget. maxMCPTokens limits the number of JSON tokens in a body.
+	// maxMCPBytes limits the size of a request body. The limit is far more than a model writes in one call. The SDK decodes a body several
+	// times, so each body counts mcpCopies times against the memory budget. maxMCPTokens limits the number of JSON tokens in a body.
 	maxMCPBytes  = 1 << 20
 	mcpCopies    = 8
 	maxMCPTokens = 4096
@@ -98,7 +97,7 @@ func (h *Handler) readMCP(w http.ResponseWriter, r *http.Request) (body []byte, 
 	return body, release, err
 }
 
-// checkMCP refuses a body whose decoding or answers would take much more memory than its size.
+// checkMCP refuses a body if decoding or answering it would take much more memory than the body itself.
 func checkMCP(body []byte) error {
 	in := json.NewDecoder(bytes.NewReader(body))
 	for tokens := 0; ; tokens++ {
@@ -121,7 +120,7 @@ func checkMCP(body []byte) error {
 // httpContextKey is the key of a value in a tool's context. The value is a second context, which ends when the client disconnects or cancels the call.
 type httpContextKey struct{}
 
-// toolContext returns a context with the request's credentials and connection, as api.Local needs them.
+// toolContext returns a context that holds the request's credentials and connection, in the form that api.Local needs.
 func toolContext(r *http.Request, namespaces []string) context.Context {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	ctx := peer.NewContext(r.Context(), &peer.Peer{LocalAddr: local})
@@ -181,7 +180,7 @@ func (c toolCalls) Invoke(ctx context.Context, method string, request, response 
 // that format. The Go client also needs the request's id. The error's code is the HTTP status.
 func (h *Handler) writeMCPError(w http.ResponseWriter, r *http.Request, e *refuse.Refusal) {
 	var request struct{ ID json.RawMessage }
-	if r.Header.Get("Expect") == "" { // with an Expect header, reading would make the client send its body
+	if r.Header.Get("Expect") == "" { // if the request has an Expect header, reading would make the client send its body
 		_ = json.NewDecoder(io.LimitReader(r.Body, smallBodyBytes)).Decode(&request) // if decoding fails, the response's id is null
 	}
 	discardBody(r)

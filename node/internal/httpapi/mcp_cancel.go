@@ -25,15 +25,15 @@ const (
 	earlyCancellations = 1024
 )
 
-// ToolWaits lists the calls of MCP tools that wait on this node. The zero value is empty. It is safe for concurrent use.
+// ToolWaits lists the MCP tool calls on this node that are currently waiting. The zero value is empty. It is safe for concurrent use.
 type ToolWaits struct {
 	mu        sync.Mutex
 	running   map[*context.CancelFunc]string // the values are the calls' names
 	cancelled [earlyCancellations]string
-	next      int // the next index to write in the field cancelled
+	next      int // the index in ToolWaits.cancelled that is written next
 }
 
-// add calls cancel when the named call is cancelled, unless ctx ends first.
+// add registers a function that runs when the named call is cancelled. The registration ends when ctx ends.
 func (t *ToolWaits) add(ctx context.Context, call string, cancel context.CancelFunc) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -66,8 +66,8 @@ func (t *ToolWaits) CancelToolCall(_ context.Context, q *peerv1.CancelToolCallRe
 	return &peerv1.CancelToolCallResponse{}, nil
 }
 
-// followCancellations sends the cancellations in the request to all nodes. It returns a context that ends when the
-// request's own tool call is cancelled. The caller must call the returned function.
+// followCancellations notifies all nodes of any cancellations that the request contains. It returns a context that
+// ends when the request's own tool call is cancelled. The caller must call the returned function.
 func (h *Handler) followCancellations(w http.ResponseWriter, r *http.Request, body []byte) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(r.Context())
 	for _, m := range mcptools.Envelopes(body) {

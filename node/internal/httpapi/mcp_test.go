@@ -70,7 +70,7 @@ func TestMCPBodyMayNotTrickle(t *testing.T) {
 	})
 }
 
-// A proxy may remove Content-Length, so that the node reserves the maximum body size. That memory must be released before the tool waits.
+// If a proxy removes Content-Length, the node reserves the maximum body size. That memory must be released before the tool waits.
 func TestMCPBodyHoldsMemoryOnlyIfItIsLarge(t *testing.T) {
 	f := newFixture()
 	for size, want := range map[int]int64{200: 0, 100_000: 800_000} {

@@ -43,7 +43,7 @@ func sameOrigin(origin, host string) bool {
 	return err == nil && u.Scheme == "http" && strings.EqualFold(u.Host, host)
 }
 
-// checkKeyless refuses a change without a key, unless it is from a program or from one of the node's own pages.
+// checkKeyless checks a request that has no key. Such a request may make changes only if it comes from a program or from one of the node's own pages.
 //
 // The same origin is not enough here. Another site can let its name resolve to the node's address after its page has
 // loaded (DNS rebinding). The attack does not work with TLS, or with a name that nobody can register.

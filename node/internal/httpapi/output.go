@@ -50,13 +50,13 @@ func (r *jsonReader) outputWrite(q *waystationv1.WriteOutputRequest) {
 }
 
 const (
-	// heartbeatInterval is the longest silence of a stream. Proxies commonly close a connection after a minute.
+	// heartbeatInterval is the longest time for which a stream sends nothing. Proxies commonly close an idle connection after a minute.
 	heartbeatInterval = 15 * time.Second
 
 	lastEventHeader = "Last-Event-ID"
 	// positionID is the form of an event's id: the packet's sequence, the run and the offset.
 	positionID = "%d-%d-%d"
-	// endID is the id of the final event. An EventSource always reconnects, so the node answers a request with this id with status 204 to stop it.
+	// endID is the id of the final event. An EventSource always reconnects. If it sends this id, the node stops it by responding with status 204.
 	endID = "end"
 )
 
@@ -79,7 +79,7 @@ func (h *Handler) followOutput(w http.ResponseWriter, r *http.Request, p request
 		return err
 	}
 	err := s.run(r)
-	// During a drain, a reader that resumes gets a stream even without the Accept header of an EventSource.
+	// If a reader resumes during a drain, the refusal is sent as an event, even if the reader lacks the Accept header of an EventSource.
 	if err == nil || !s.begun && (last == "" || !errors.Is(err, api.ErrDraining)) {
 		return err
 	}
@@ -98,7 +98,7 @@ type outputStream struct {
 	q       *waystationv1.ReadOutputRequest // the request for the next call of ReadOutput
 	urlRepo string
 
-	partial   []byte // the start of a UTF-8 character: read, but not yet sent
+	partial   []byte // the first bytes of an incomplete UTF-8 character, which have not been sent yet
 	truncated bool   // true once the reader was told that this attempt's output is truncated
 }
 
@@ -171,8 +171,8 @@ func (s *outputStream) addResponse(x *waystationv1.ReadOutputResponse) {
 	}
 }
 
-// addOutput adds an event with the next bytes. An incomplete UTF-8 character at the end is kept for the next event, so
-// that readers of text never have to decode base64. With all=true, no bytes are kept.
+// addOutput adds an event with the next bytes. An incomplete UTF-8 character at the end is kept for the next event,
+// so that readers of text never have to decode base64. If the last argument is true, all bytes are sent.
 func (s *outputStream) addOutput(next []byte, all bool) {
 	data := slices.Concat(s.partial, next)
 	event := &waystationv1.OutputEvent{Offset: s.q.Offset - uint64(len(s.partial))}

@@ -21,9 +21,9 @@ const (
 	unverifiedBodyTime = 10 * time.Second
 	// firstUnverifiedBytes is the first size of the buffer, which then doubles.
 	firstUnverifiedBytes = 4 << 10
-	// minUnverifiedBytes is the least size of each budget. One body of the largest size must not fill it.
+	// minUnverifiedBytes is the minimum size of each budget. It must be so large that no single body can fill a budget.
 	minUnverifiedBytes = 16 << 20
-	// maxWaitingWebhooks limits the webhooks of one address that wait for memory.
+	// maxWaitingWebhooks limits how many webhooks from one address may wait for memory.
 	maxWaitingWebhooks = 2048
 )
 
@@ -42,7 +42,7 @@ type unverifiedHold struct {
 }
 
 // readUnverified reads the body of a webhook whose signature is not checked yet. It waits for memory until the
-// deadline of the request's caller. release must be called once, also after an error.
+// deadline of the request's caller. The returned function must be called once, even after an error.
 func (h *Handler) readUnverified(w http.ResponseWriter, r *http.Request, from netip.Addr) (body []byte, release func(), err error) {
 	hold := &unverifiedHold{h: h, route: webhookRoute{from, r.RequestURI}}
 	release = func() {
@@ -97,7 +97,7 @@ func (u *unverifiedHold) growTo(n int64) bool {
 	return true
 }
 
-// await waits until memory is reserved for the body's next size, or for its whole size.
+// await waits until it has reserved memory either for the whole body or for the body's next part.
 func (u *unverifiedHold) await(deadline time.Time, next, size int64) bool {
 	h := u.h
 	if !h.waitingWebhooks.Take(u.route.from, 1, 0, maxWaitingWebhooks) {

@@ -97,7 +97,7 @@ func acceptHEADProbe(get httpHandler) httpHandler {
 }
 
 // webhookID returns the packet id of a webhook. The id depends on the URL parameters, because they may be the only
-// difference between two subscriptions to one event. bySender is false for a random id.
+// difference between two subscriptions to one event. bySender is false if the id was generated randomly.
 func webhookID(header http.Header, packet *wire.PacketFields) (id string, bySender bool) {
 	if id = webhook.ID(header, packet.Content); id == "" {
 		return rand.Text(), false // the packet may be offered more than once
@@ -140,8 +140,8 @@ func (h *Handler) checkWebhookMetadata(packet *wire.PacketFields) error {
 		len(packet.Metadata), size, l.MetadataPairs, l.MetadataBytes))
 }
 
-// offerWithRetry offers a packet until the node accepts it or refuses it permanently, or the
-// response is due. The packet must have an id.
+// offerWithRetry offers a packet repeatedly. It stops when the node accepts the packet, when a refusal is permanent,
+// or when the response is due. The packet must have an id.
 func (h *Handler) offerWithRetry(ctx context.Context, packet wire.PacketFields, release func()) (*waystationv1.Receipt, error) {
 	left := time.Until(access.FromContext(ctx).Deadline().Add(minOfferTime))
 	if left < 0 { // the body arrived after the deadline, but the sender is still connected, so start a new wait
@@ -170,8 +170,8 @@ func (h *Handler) offerWithRetry(ctx context.Context, packet wire.PacketFields, 
 	}
 }
 
-// maxOfferedBytes limits the total size of one repository's webhooks that are offered concurrently. Each webhook counts as at
-// least minOfferedBytes. Without the limit, a burst would overflow the mailbox, and the retries would slow down the node.
+// maxOfferedBytes limits, for each repository, the total size of the webhooks that are offered concurrently. Each webhook counts
+// as at least minOfferedBytes. Without the limit, a burst would overflow the mailbox, and the retries would slow down the node.
 const maxOfferedBytes, minOfferedBytes = 2 << 20, 16 << 10
 
 // awaitOffer waits until it is a webhook's turn to be offered, or until the caller's deadline. The webhook is

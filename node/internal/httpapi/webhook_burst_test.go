@@ -109,7 +109,7 @@ func (f *burstFixture) send(from, repo string, body io.Reader, length int, heade
 	return w
 }
 
-// burst sends n webhooks at once, and counts their statuses. length is their Content-Length.
+// burst sends n webhooks at once, and counts their statuses. The last argument is their Content-Length.
 func (f *burstFixture) burst(repo string, n, size, length int) map[int]int {
 	var mu sync.Mutex
 	var senders sync.WaitGroup

@@ -54,7 +54,7 @@ func (h *Handler) readOpen(w http.ResponseWriter, r *http.Request, group string)
 	return first, nil
 }
 
-// streamEnd returns the error for a stream's last frame, or nil for a clean end.
+// streamEnd returns the error for a stream's last frame, or nil if the stream has ended normally.
 func (h *Handler) streamEnd(ctx context.Context, err error) *waystationv1.Error {
 	if err == nil {
 		return nil

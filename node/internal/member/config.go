@@ -110,8 +110,8 @@ func (c *Config) dialTLS() *tls.Config {
 	return c.TLS
 }
 
-// windows returns wide flow-control windows for a node with a zone, whose peers may be far. The windows cannot adapt to
-// the round trip, because gRPC fixes their size before a connection opens.
+// windows returns wide flow-control windows if the node has a zone, because its peers may then be far away. The
+// windows cannot adapt to the round trip, because gRPC fixes their size before a connection opens.
 func (c *Config) windows() peers.Windows {
 	if c.Settings.Zone == "" {
 		return peers.Windows{}

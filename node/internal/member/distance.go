@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Allow extends a timeout that suits a local network, so that it also suits a call to the most distant node.
+// Allow takes a timeout for a local network, and extends it so that it is long enough for a call to the most distant node.
 func (m *Member) Allow(local time.Duration) time.Duration {
 	return distance.Allow(local, m.transport.FarthestRoundTrip())
 }
@@ -23,7 +23,7 @@ const formerLeaderSilence = 700 * time.Millisecond
 // lastLeaders holds the last known leader of each group. Only leaderTableLoop uses it.
 type lastLeaders map[storage.RaftGroupID]identity.NodeID
 
-// update records the current leaders, and returns the nodes that another leader has replaced.
+// update records the current leaders, and returns the nodes that have lost a leadership to another node.
 func (l lastLeaders) update(ofMeta leadership, partitions []leadership) map[identity.NodeID]bool {
 	replaced := map[identity.NodeID]bool{}
 	record := func(g storage.RaftGroupID, n identity.NodeID) {

@@ -10,9 +10,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// CopyCounter counts each raft group's durable copies from reports that all nodes gave at one
-// moment. The leader's view alone is not enough: it counts a dead node until an election timeout
-// has passed.
+// CopyCounter counts the durable copies of each raft group. It uses reports that were collected from all nodes at the
+// same time. The leader's view alone is not enough: it counts a dead node until an election timeout has passed.
 type CopyCounter struct {
 	View    *meta.View
 	Reports map[identity.NodeID]*peerv1.ReportResponse
@@ -43,7 +42,7 @@ func (c *CopyCounter) DurableCopies(g storage.RaftGroupID, leads *peerv1.GroupRe
 	return uint32(n)
 }
 
-// CurrentVoters returns the report of each voter that serves and has all committed entries. The leader's report may be nil.
+// CurrentVoters returns the report of each voter that is in service and has all committed entries. The leader's report may be nil.
 func (c *CopyCounter) CurrentVoters(g storage.RaftGroupID, leads *peerv1.GroupReport) (current []*peerv1.GroupReport) {
 	for _, r := range leads.GetVoters() {
 		if node, ok := c.View.NodeOf(g, storage.ReplicaID(r)); ok && c.HasCommitted(node, g, r, leads) && c.serves(node) {

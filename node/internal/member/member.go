@@ -158,7 +158,7 @@ func (m *Member) Membership() *Membership { return m.membership.Load() }
 // Addresses returns the addresses that this node advertises.
 func (m *Member) Addresses() meta.Addresses { return m.cfg.Addresses }
 
-// attachedView returns this node's view of meta, or an empty one before Attach.
+// attachedView returns this node's view of meta, or an empty view if Attach has not been called yet.
 func (m *Member) attachedView() *meta.View {
 	if p := m.components.Load(); p != nil {
 		return p.Meta.View()

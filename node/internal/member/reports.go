@@ -15,8 +15,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ReportTimeout is how long the other nodes have to report on their replicas, on a local network.
-// A node that misses it is shown as down.
+// ReportTimeout is how long the other nodes have to report on their replicas, on a local network. A node that does not answer in time is shown as down.
 const ReportTimeout = time.Second
 
 // WithReportTimeout returns a context with a timeout of ReportTimeout, plus extra time if other nodes are far away.

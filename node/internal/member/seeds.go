@@ -112,8 +112,8 @@ type joinFailures struct {
 	lastErr          error
 }
 
-// lasts reports whether the probe has found only permanent failures for the duration giveUpAfter. It runs the probe at
-// most once a second. If the first argument is false, it restarts the period without probing.
+// The method lasts returns true once the probe has found only permanent failures for a period of giveUpAfter. It runs
+// the probe at most once a second. If the first argument is false, it restarts the period without probing.
 func (v *joinFailures) lasts(suspected bool, probe func() (permanent bool, err error)) bool {
 	if !suspected {
 		v.since, v.lastErr = time.Now(), nil
@@ -139,7 +139,7 @@ func (m *Member) probeGossip(ctx context.Context, seeds []string) (permanent boo
 	return isPermanent(err), err
 }
 
-// probeTLS reports whether TLS settings prevent the connection to every candidate, and why.
+// probeTLS reports whether TLS settings prevent the connection to every candidate. The error gives the reason.
 func (m *Member) probeTLS(ctx context.Context, candidates []gossip.Member) (permanent bool, why error) {
 	for _, x := range candidates {
 		err := m.pool.Diagnose(ctx, x.Peer)

@@ -35,9 +35,8 @@ func (r *Router) leaderOf(p repository.PartitionID) (leaderAddr, error) {
 	return leaderAddr{leader.node, leader.link.node.PeerAddr}, nil
 }
 
-// CallLeader makes one unary call to the peer port of the leader of p, in the namespace of ctx. If this
-// node is the leader, it makes no call and local is true. answer is a message or a *codec.Raw. The error is a
-// *refuse.Refusal, or the cause of ctx.
+// CallLeader makes one unary call to the peer port of the leader of p, in the namespace of ctx. If this node is the leader, it makes no call and
+// returns true. The last argument receives the response, and must be a message or a *codec.Raw. The error is a *refuse.Refusal, or the cause of ctx.
 func (r *Router) CallLeader(ctx context.Context, p repository.PartitionID, method string, req proto.Message, answer any) (local bool, err error) {
 	leader, err := r.leaderOf(p)
 	if err != nil {

@@ -60,7 +60,7 @@ type partitionLoad struct{ packets, bytes int }
 type publishFrame struct {
 	buf     *[]byte
 	packets int
-	saved   int          // how much longer buf would be with its packets unpacked
+	saved   int          // how many bytes longer buf would be if its packets were unpacked
 	origin  packetOrigin // of the last packet
 }
 

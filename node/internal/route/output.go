@@ -49,7 +49,7 @@ func (r *Router) outputAt(ctx context.Context, q query.OutputQuery) (*waystation
 	return resp, orOutputLevel(err)
 }
 
-// orOutputLevel makes an older leader's refusal permanent, because the client would otherwise retry until that leader is updated.
+// orOutputLevel returns a permanent refusal if the leader is too old for live output. Otherwise the client would retry until the leader is updated.
 func orOutputLevel(err error) error {
 	if errors.Is(err, refusedOlderLeader) {
 		return query.RefusedOutputLevel

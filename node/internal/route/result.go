@@ -11,7 +11,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// minResultRetryDelay is the shortest delay before a wait continues after losing a leader.
+// minResultRetryDelay is the minimum delay before a waiting call is retried after its leader was lost.
 const minResultRetryDelay = 20 * time.Millisecond
 
 // Result implements api.Queries. If the leader is lost during the wait, the wait continues at the

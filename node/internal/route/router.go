@@ -20,8 +20,7 @@ import (
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
-// Router executes the API's requests on the partition leaders: it is an api.RoutedRelay and an api.Delivery for all
-// partitions. Stop must be called.
+// Router executes the API's requests on the partition leaders: it is an api.RoutedRelay and an api.Delivery for all partitions. Its owner must call Stop.
 type Router struct {
 	cfg     Config
 	cluster Cluster

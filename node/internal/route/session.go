@@ -49,7 +49,7 @@ type routedSession struct {
 	resendTimer   *time.Timer
 }
 
-// openRouted opens a session over all nodes, with the given credit, which may be 0.
+// openRouted opens a session that receives packets from all nodes. The last argument is the session's credit, and may be 0.
 func (r *Router) openRouted(ctx context.Context, cfg delivery.SessionConfig, limit int) (*routedSession, error) {
 	if cfg.Worker == "" {
 		cfg.Worker, cfg.Anonymous = delivery.AnonymousName(), true

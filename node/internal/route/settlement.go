@@ -135,8 +135,7 @@ func (s *routedSession) rerouteSettlements(t *leaderTable) (pending []*pendingSe
 	return pending
 }
 
-// settleLocally passes settlements to the local session. The caller has collected them under s.mu, and must no
-// longer hold it.
+// settleLocally passes settlements to the local session. The caller has collected them under s.mu, and must have released that lock.
 func (s *routedSession) settleLocally(list []*pendingSettlement) {
 	if len(list) == 0 {
 		return

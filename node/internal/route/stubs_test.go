@@ -164,7 +164,7 @@ type stubNode struct {
 	received atomic.Pointer[any]                  // the last message from another node
 }
 
-// lastRequest is a stats.Handler that keeps the last message that a server has read.
+// lastRequest is a stats.Handler. It stores the last message that a server has read.
 type lastRequest struct{ into *atomic.Pointer[any] }
 
 func (h lastRequest) HandleRPC(_ context.Context, s stats.RPCStats) {
@@ -462,7 +462,7 @@ func asDeliverStream(s grpc.ServerStream) peerv1.Peer_DeliverServer {
 	return &grpc.GenericServerStream[peerv1.DeliverRequest, peerv1.DeliverResponse]{ServerStream: s}
 }
 
-// reads makes read calls through api.Calls, whose backend is either a router or a stub.
+// The type reads sends read requests through api.Calls, whose backend is either a router or a stub.
 type reads struct{ *api.Calls }
 
 func readsOf(relay api.Relay, d api.Delivery) reads {

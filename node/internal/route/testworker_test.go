@@ -162,7 +162,7 @@ func (w *testWorker) next() {
 	}
 }
 
-// fill takes deliveries until the worker holds n.
+// fill takes deliveries until the worker holds n packets.
 func (w *testWorker) fill(n int) {
 	w.t.Helper()
 	for w.take(); len(w.held) < n; w.take() {

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access/certs"
 )
 
-// CreateCertificate writes a CA and a node's certificate for the hosts into dir, and returns the files.
+// CreateCertificate creates a CA, and a node certificate that is valid for the given hosts. It writes them into dir, and returns the files' paths.
 func CreateCertificate(dir string, hosts ...string) (ca, cert, key string, err error) {
 	const name, valid = "nodes", 48 * time.Hour
 	folder := certs.Folder{Path: dir}

@@ -22,8 +22,8 @@ import (
 // Network replaces the network between nodes.
 type Network = server.Network
 
-// Run is server.Run with the data folder on d. If n is nil, the node uses the real network.
-// heapLimit is in bytes, for a process with several nodes; 0 uses the node's own limit.
+// Run is like server.Run, but keeps the data folder on the disk d. If n is nil, the node uses the real network. A
+// process that runs several nodes sets heapLimit, in bytes. If heapLimit is 0, the node's own limit applies.
 func Run(ctx context.Context, cfg config.Config, d *Disk, n *Network, heapLimit int64, stdout io.Writer, logger *slog.Logger) error {
 	return server.Run(ctx, cfg, stdout, logger, server.Hooks{Disk: d.slow, Network: n, HeapLimit: heapLimit})
 }

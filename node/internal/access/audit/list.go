@@ -26,8 +26,8 @@ const (
 	clockSlack = time.Minute
 )
 
-// ListAudit returns a page of audit records: of the namespace in ctx, or of all namespaces if q requests that. The
-// caller checks the permission to read all namespaces.
+// ListAudit returns a page of the audit records of the namespace in ctx. If q asks for all namespaces, the page
+// covers all of them, and the caller must already have checked the permission for that.
 func (r *Recorder) ListAudit(ctx context.Context, q *waystationv1.ListAuditRequest) (*waystationv1.ListAuditResponse, error) {
 	if !r.cfg.Store.Enabled() {
 		return nil, refuse.Invalid("", "the cluster keeps an audit once its update is finished: update all nodes, then run `upgrade --yes`")

@@ -17,7 +17,7 @@ type Config struct {
 	TLSOptional bool
 	// Protocol is the port's name in ALPN: "h2" or "http/1.1".
 	Protocol string
-	// HTTP1Refusal, unless empty, is the JSON with which an HTTP/2 port answers a request in HTTP/1.
+	// If HTTP1Refusal is set, an HTTP/2 port sends this JSON text in response to an HTTP/1 request.
 	HTTP1Refusal string
 	// Strangers is shared by the node's ports.
 	Strangers *Strangers
@@ -31,7 +31,7 @@ type TLSFiles struct {
 	Certificate tls.Certificate
 	// ClientCAs is nil unless clients need a certificate.
 	ClientCAs *x509.CertPool
-	// ChainExpiry is the earliest expiry in the certificate chain, and ClientCAExpiry the earliest among the client CAs.
+	// ChainExpiry is the earliest expiry in the certificate chain, and ClientCAExpiry is the earliest expiry among the client CAs.
 	ChainExpiry, ClientCAExpiry time.Time
 }
 

@@ -29,8 +29,8 @@ func (s tcpState) lost() bool {
 	return s.sinceAck >= lostAfter && (unanswered || s.unansweredProbes > 1)
 }
 
-// CloseWhenLost closes the connection if the client's machine stops acknowledging what the server writes, until stop
-// is called. The server must write every few seconds. It works only on Linux. c may be nil.
+// CloseWhenLost closes the connection if the client's machine stops acknowledging the server's data. The monitoring ends
+// when the returned function is called. The server must write every few seconds. It works only on Linux. c may be nil.
 //
 // TCP's keep-alive does not apply while data is in flight, and retransmissions continue for a quarter of an hour.
 // TCP_USER_TIMEOUT would also end the connection of a live client that does not read for a while.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tcpStateOf returns the zero value if the socket is closed.
+// tcpStateOf returns the socket's TCP statistics, or the zero value if the socket is closed.
 func tcpStateOf(socket syscall.Conn) (s tcpState) {
 	raw, err := socket.SyscallConn()
 	if err != nil {

@@ -26,7 +26,7 @@ type Strangers struct {
 
 	mu          sync.Mutex
 	conns       map[netip.Addr][]*Conn // by Source, oldest first
-	spare       map[netip.Addr][]*Conn // each address's connections that exceed the per-address limit
+	spare       map[netip.Addr][]*Conn // for each address, the connections that exceed the per-address limit
 	bannedUntil map[netip.Addr]time.Time
 }
 
@@ -63,8 +63,8 @@ func (s *Strangers) add(c *Conn) {
 	}
 }
 
-// keepAsSpare adds c to the spare connections, and returns the connection to close, or nil. It chooses the oldest connection of
-// the address with the most spare connections, so that a flood cannot displace a smaller burst. The caller holds s.mu.
+// keepAsSpare adds c to the spare connections, and returns the connection to close, or nil. It finds the address that has the most spare
+// connections, and chooses that address's oldest connection, so that a flood cannot displace a smaller burst. The caller holds s.mu.
 func (s *Strangers) keepAsSpare(source netip.Addr, c *Conn) (displaced *Conn) {
 	limit := c.listener.cfg.SpareStrangers
 	if limit <= 0 {

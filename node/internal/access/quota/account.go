@@ -97,7 +97,7 @@ func (a *Account) setLimits(l Limits, now time.Time) {
 	setRate(&a.adminChanges, changes, changesBurst, now)
 }
 
-// setRate sets the bucket's rate, and sizes it for the burst duration, with at least one token. A rate of 0 removes the limit.
+// setRate sets the bucket's rate. The capacity is the rate times the burst duration, but at least one token. A rate of 0 removes the limit.
 func setRate(b *tokenbucket.Bucket, perSecond uint64, burst time.Duration, now time.Time) {
 	rate, capacity := float64(perSecond), 0.0
 	if rate != 0 {

@@ -12,7 +12,7 @@ type line struct {
 	freed chan struct{} // capacity 1
 }
 
-// Await is like Acquire for a short-lived slot, but queues until a slot is free or ctx ends.
+// Await acquires a short-lived slot. Unlike Acquire, it waits in a queue until a slot is free or ctx ends.
 func (a *Account) Await(ctx context.Context, s Slot) bool {
 	a.mu.Lock()
 	if a.lines[s] == nil {

@@ -49,7 +49,7 @@ func (t *tally) estimate(query int) (*peerv1.GroupDemand, error) {
 		}
 		out.Repositories = (d.Repositories*uint64(t.partitions) + answered - 1) / answered
 	}
-	if d.MaxInFlight > 0 { // workers beyond MaxInFlight would get no packets
+	if d.MaxInFlight > 0 { // cap the demand at MaxInFlight, because additional workers would get no packets
 		out.Repositories = min(out.Repositories, d.MaxInFlight)
 	}
 	return out, nil

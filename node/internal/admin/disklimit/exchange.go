@@ -164,7 +164,7 @@ func (x *Exchange) refresh(ctx context.Context, p int) (err error) {
 	return nil
 }
 
-// sum adds up the bytes that cannot be evicted.
+// sum adds up, for each namespace, the bytes that cannot be evicted.
 func sum(reports ...*peerv1.StoredBytesResponse) map[namespace.ID]uint64 {
 	totals := map[namespace.ID]uint64{}
 	for _, r := range reports {

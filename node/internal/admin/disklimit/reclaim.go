@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// reclaimTime limits the time that one round spends evicting. The next round continues.
+	// reclaimTime limits the time that one round spends evicting. The next round evicts the remaining bytes.
 	reclaimTime = Interval
 	// itemsPerReclaim limits the packets and repositories that one entry examines.
 	itemsPerReclaim = 1024
 )
 
-// eviction asks one partition to evict bytes of one namespace.
+// eviction says how many bytes of one namespace must be evicted in one partition.
 type eviction struct {
 	partition int
 	id        namespace.ID

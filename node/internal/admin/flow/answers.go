@@ -25,7 +25,7 @@ func (t *Tracker) Rates(id repository.GroupID) (r Rates, ok bool) {
 	return t.rounds.mean(id)
 }
 
-// Peak returns the highest forecast demand within the given duration from now, which is capped at Horizon. ok is false if the group has no forecast.
+// Peak returns the highest demand that is expected within the given duration, which is capped at Horizon. ok is false if the group has no forecast.
 func (t *Tracker) Peak(id repository.GroupID, ahead time.Duration) (demand float64, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -34,7 +34,7 @@ func (t *Tracker) Peak(id repository.GroupID, ahead time.Duration) (demand float
 	return slices.Max(line[:min(max(int(minutes), 1), len(line))]), ok
 }
 
-// forecastOf returns a group's forecast starting at the current minute. The caller holds t.mu.
+// forecastOf returns a group's forecast, which starts at the current minute. The caller holds t.mu.
 func (t *Tracker) forecastOf(id repository.GroupID) (line forecast.Line, ok bool) {
 	h := t.histories[id]
 	if h == nil || h.model == nil {
@@ -46,21 +46,21 @@ func (t *Tracker) forecastOf(id repository.GroupID) (line forecast.Line, ok bool
 	}
 	line, ok = h.model.Forecast()
 	for i := range line {
-		if g.MaxInFlight > 0 { // workers beyond MaxInFlight would get no packets
+		if g.MaxInFlight > 0 { // cap the demand at MaxInFlight, because additional workers would get no packets
 			line[i] = min(line[i], float64(g.MaxInFlight))
 		}
 	}
 	return line, ok
 }
 
-// History returns a group's last hour and its forecast, as in waystationv1.GetGroupHistoryResponse.
+// History returns a group's measurements of the last hour, and its forecast. waystationv1.GetGroupHistoryResponse documents both lists.
 func (t *Tracker) History(id repository.GroupID) (past []*waystationv1.GroupMinute, future []*waystationv1.ForecastMinute) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := t.histories[id]
 	if h == nil && len(t.histories) < maxHistories {
 		h = &t.idle
-	} else if h == nil { // maxHistories is reached, so the group may have had unrecorded packets
+	} else if h == nil { // there is no room for this group's history, so it is unknown whether the group was idle
 		h = &history{}
 	}
 	minutes := h.hour

@@ -21,7 +21,7 @@ const (
 	pageGroups = 64
 	// copySources is the number of nodes to copy from. One is not enough, because that node may also be new.
 	copySources = 2
-	copyTimeout = 30 * time.Second // limits the copy from one node
+	copyTimeout = 30 * time.Second // the timeout for copying from one node
 	// copyRest is the pause between two copies, so that a cluster with many gaps does not copy constantly.
 	copyRest = 5 * time.Minute
 )
@@ -68,7 +68,7 @@ func (t *Tracker) CopyFlows(_ context.Context, q *peerv1.CopyFlowsRequest) (*pee
 	return &peerv1.CopyFlowsResponse{Groups: t.page(q.GetAfter())}, nil
 }
 
-// page returns one page of histories, for the groups whose ids are greater than the given id.
+// page returns one page of histories. The page starts with the first group whose id is greater than the given id.
 func (t *Tracker) page(after uint32) (page []*peerv1.FlowHistory) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -80,7 +80,7 @@ func (t *Tracker) page(after uint32) (page []*peerv1.FlowHistory) {
 	return page
 }
 
-// merge fills the gaps in a group's history from x. It also accepts a group that is not yet in this node's view of meta.
+// merge uses x to fill the gaps in a group's history. It also accepts a group that is not yet in this node's view of meta.
 func (t *Tracker) merge(x *peerv1.FlowHistory) {
 	id, name := repository.GroupID(x.GetGroup()), namespace.ID(x.GetNamespace()).Qualify(x.GetName())
 	model, _ := forecast.Decode(x.GetModel()) // nil if the model is missing or has another version

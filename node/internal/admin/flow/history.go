@@ -16,7 +16,7 @@ const (
 	workDecay = 0.9
 )
 
-// minute has a group's means over one minute.
+// minute holds a group's average values during one minute.
 type minute struct {
 	at                               forecast.Minute
 	arrived, done, failed, unsettled float32
@@ -31,7 +31,7 @@ type history struct {
 	name  string   // the group's stored name
 	hour  []minute // the measured minutes, oldest first
 	work  Work     // the sum of past work, in which older minutes weigh less
-	owed  float64  // the packets that the method demand has carried over to the next minute
+	owed  float64  // the number of packets that are carried over to the next minute; see history.demand
 	model *forecast.Model
 }
 
@@ -54,9 +54,9 @@ func (h *history) endMinute(at forecast.Minute, r Rates, paused bool) {
 	}
 }
 
-// demand returns how many repositories would have been processed concurrently during a minute, given enough workers. By
-// Little's law this is the arrival rate times the time per packet. The result is capped at the number of repositories
-// that had work. Packets above the cap are carried over to the next minutes in h.owed.
+// demand returns how many repositories would have been processed concurrently during a minute if the group had had
+// enough workers. By Little's law this is the arrival rate times the time per packet. The result is capped at the
+// number of repositories that had work. Packets above the cap are carried over to the next minutes in h.owed.
 func (h *history) demand(r Rates) float64 {
 	seconds := h.work.PacketSeconds()
 	if seconds == 0 {

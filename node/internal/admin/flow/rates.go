@@ -45,7 +45,7 @@ func (r Rates) Done() float64 { return r.Work().Done }
 // Failed returns the failed attempts per second.
 func (r Rates) Failed() float64 { return r.Work().Failed }
 
-// The states of a group, as in waystationv1.GroupFlow.
+// These are the states of a group. waystationv1.GroupFlow documents them.
 const (
 	KeepingUp     = "keeping_up"
 	CatchingUp    = "catching_up"
@@ -56,14 +56,14 @@ const (
 )
 
 const (
-	// keepingUpWork is how much work may wait before a busy group counts as behind.
+	// A group counts as keeping up if it can process its waiting packets within keepingUpWork.
 	keepingUpWork = 5 * time.Second
 	// A backlog that needs this long or longer to clear does not count as shrinking.
 	never = 30 * 24 * time.Hour
 )
 
-// Outlook returns the state of a group that is not paused, given its waiting and leased packets. catchUp is set for
-// CatchingUp. It is computed from the backlog's growth, which also reflects packets that are superseded or expire.
+// Outlook returns the state of a group that is not paused. It takes the numbers of waiting and leased packets. catchUp is set only
+// in the state CatchingUp, and is computed from the backlog's growth, which also reflects packets that are superseded or expire.
 func (r Rates) Outlook(waiting, inFlight uint64) (state string, catchUp time.Duration) {
 	switch backlog := float64(waiting); {
 	case r.Done() == 0 && (waiting > 0 && inFlight == 0 || r.Unsettled > 0 && r.Failed() > 0):
@@ -124,7 +124,7 @@ func (r *Rates) addMeans(x *Rates, weight float64) {
 // rounds are consecutive rounds, oldest first.
 type rounds []round
 
-// measured counts the rounds that are not gaps.
+// measured returns the number of rounds that are not gaps.
 func (list rounds) measured() (n int) {
 	for _, r := range list {
 		if r != nil {

@@ -26,8 +26,8 @@ const (
 	minuteRounds = int(time.Minute / sampleInterval)
 	minRounds    = 3
 
-	// A history takes about 2 KB, and a model 13 KB more. Groups beyond these limits get only rates, until another
-	// group has been idle for a week and frees its place.
+	// A history takes about 2 KB, and a model takes another 13 KB. Groups beyond these limits get only rates, until
+	// another group has been idle for a week and frees its place.
 	maxHistories = 10_000
 	maxModels    = 4_000
 )
@@ -65,8 +65,8 @@ type Tracker struct {
 	rounds    rounds          // the latest rounds, at most minuteRounds of them
 	current   forecast.Minute // the minute in progress
 	inCurrent int             // the number of rounds in the current minute
-	afterGap  bool            // no minute has been measured since the start, or since a gap
-	idle      history         // the history that is shown for a group without any packets
+	afterGap  bool            // true if nothing has been measured since the node's start or the last gap
+	idle      history         // this history is shown for every group that has had no packets
 	histories map[repository.GroupID]*history
 	models    int // the number of histories that have a forecast model
 }

@@ -7,8 +7,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Hold reports whether a group is on hold, or is restarting gradually after a hold. untilMs is the end of the hold, or 0 if that time
-// has passed. Hold also reads the local replicas if a leader does not answer, or may run a version that does not report holds.
+// Hold reports whether a group is on hold, or is restarting gradually after a hold. untilMs is the end of the hold, or 0 if
+// that time has passed. If a leader does not answer, or might be too old to report holds, Hold also reads the local replicas.
 func (c *Control) Hold(ctx context.Context, id repository.GroupID) (held bool, untilMs int64) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -29,7 +29,7 @@ func (c *Control) Hold(ctx context.Context, id repository.GroupID) (held bool, u
 	return held, untilMs
 }
 
-// hold is like Control.Hold for one partition. Only the group's home partition reliably knows that the gradual start is over.
+// hold is like Control.Hold, but checks only one partition. Only the group's home partition reliably knows that the gradual start is over.
 func (s *leaderService) hold(m *repository.View, p repository.PartitionID, id repository.GroupID) (held bool, untilMs int64) {
 	a, _ := m.Allowance(id, s.nowMs())
 	if a.Held {

@@ -55,8 +55,8 @@ func (l *Listings) groupsPage(ctx context.Context, q *waystationv1.ListGroupsReq
 	return out, nil
 }
 
-// visibleGroups returns the sorted groups that the caller may see. A key with only the read permission gets no counts,
-// and its sort order is ignored, because the order would reveal the counts.
+// visibleGroups returns the sorted groups that the caller may see. If the caller's key has only the read permission,
+// the groups have no counts. In that case the requested order is ignored, because the order would reveal the counts.
 func (l *Listings) visibleGroups(ctx context.Context, by string) (rows []*waystationv1.Group, unanswered []uint32, err error) {
 	caller := access.FromContext(ctx)
 	if !caller.Has(access.Monitor | access.Work) {
@@ -93,7 +93,7 @@ func (l *Listings) GetGroupHistory(ctx context.Context, q *waystationv1.GetGroup
 	return out, nil
 }
 
-// compareBehind sorts the group that is most behind first.
+// compareBehind orders groups by how far they are behind. The group that is furthest behind comes first.
 func compareBehind(a, b *waystationv1.Group) int {
 	return cmp.Or(
 		cmp.Compare(urgency(b), urgency(a)),
@@ -114,7 +114,7 @@ func urgency(g *waystationv1.Group) int {
 	return 0
 }
 
-// behindSince returns the time of a group's oldest packet. Groups that keep up get a constant, so that their order is stable.
+// behindSince returns the time of a group's oldest packet. For groups that keep up, it returns a constant, so that their order is stable.
 func behindSince(g *waystationv1.Group) int64 {
 	if oldest := g.GetCounts().GetOldestAcceptedAt(); oldest != nil && urgency(g) > 0 {
 		return oldest.AsTime().UnixMilli()

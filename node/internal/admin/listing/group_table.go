@@ -22,8 +22,8 @@ func tableLife(groups int, took time.Duration) time.Duration {
 	return min(max(2*time.Second, time.Duration(groups)*10*time.Millisecond, 200*took), 10*time.Second)
 }
 
-// groupTable has all groups of a namespace with their counts and flow. Callers share it, so that many open
-// consoles cost as much as one. It is immutable once done is closed.
+// groupTable has all groups of a namespace with their counts and flow. Callers share it, so that more open consoles
+// do not cause more load. It is immutable once the channel done is closed.
 type groupTable struct {
 	records []meta.ConsumerGroup // meta's records of the groups, read before counting began
 	done    chan struct{}
@@ -91,7 +91,7 @@ func (l *Listings) fillTable(ctx context.Context, t *groupTable) error {
 	return nil
 }
 
-// flowOf returns the flow of g, whose counts must be set. complete is true if the counts cover all partitions.
+// flowOf returns the flow of g. The caller must have set g's counts. The last argument says whether those counts cover all partitions.
 func (l *Listings) flowOf(id repository.GroupID, g *waystationv1.Group, workers workerCounts, complete bool) *waystationv1.GroupFlow {
 	r, measured := l.Flows.Rates(id)
 	out := &waystationv1.GroupFlow{State: flow.Unknown, RateUsed: r.RateUsed, BudgetUsed: r.BudgetUsed}
@@ -124,7 +124,7 @@ func (l *Listings) flowOf(id repository.GroupID, g *waystationv1.Group, workers 
 	return out
 }
 
-// A group with a failed repository counts as falling behind once its oldest packet is stuckAge old.
+// If one of a group's repositories has failed, the group counts as falling behind once its oldest packet reaches the age stuckAge.
 const stuckAge = time.Minute
 
 // backlogOf counts the packets that wait or are in back-off. It omits delayed and debounced packets, because their wait is intended.
@@ -132,7 +132,7 @@ func backlogOf(g *waystationv1.Group) uint64 {
 	return g.GetCounts().GetWaiting() + g.GetCounts().GetBackingOff()
 }
 
-// outlookOf is like Rates.Outlook, but reports FallingBehind if a failure blocks old packets, even if other repositories are fast.
+// outlookOf is like Rates.Outlook, but also reports FallingBehind when a failure blocks old packets while the other repositories keep up.
 func outlookOf(g *waystationv1.Group, r flow.Rates) (state string, catchUp time.Duration) {
 	c := g.GetCounts()
 	state, catchUp = r.Outlook(backlogOf(g), c.GetInFlight())

@@ -1,6 +1,6 @@
-// Package listing answers `group list` and `repos`. It asks every node for the counts of the
-// partitions that the node leads (package census), and merges them. groups.go has the groups,
-// group_pages.go and group_table.go their pages, repos.go the repositories, search.go their search, and metric.go the age of each group's oldest packet.
+// Package listing answers `group list` and `repos`. It asks every node for the counts of the partitions that the node leads
+// (package census), and merges them. groups.go lists the groups, and group_pages.go and group_table.go divide that list into
+// pages. repos.go lists the repositories, and search.go searches them. metric.go exports the age of each group's oldest packet.
 package listing
 
 import (
@@ -40,7 +40,7 @@ type Cluster interface {
 
 // Listings lists groups and repositories. It also answers other nodes' requests for counts. It is safe for concurrent use.
 type Listings struct {
-	// Flows must be set before the first page of groups is asked for.
+	// The field Flows must be set before the first request for a page of groups.
 	Flows *flow.Tracker
 
 	census     Census

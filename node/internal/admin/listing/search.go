@@ -67,7 +67,7 @@ func searchRequest(ctx context.Context, q *waystationv1.SearchRepositoriesReques
 		Namespace: uint32(namespace.FromContext(ctx).ID), Prefix: q.GetPrefix(), Contains: q.GetContains(), PacketId: q.GetPacketId(),
 		After: string(after), Limit: cmp.Or(q.GetLimit(), defaultReposPage),
 	}
-	if caller.LimitsRepos() && (q.GetPacketId() != "" || !caller.Has(access.Monitor)) { // the monitor permission may see all repository names
+	if caller.LimitsRepos() && (q.GetPacketId() != "" || !caller.Has(access.Monitor)) { // the monitor permission reveals all repository names
 		req.Patterns = caller.Key().Stored.GetGrant().GetRepos()
 	}
 	return req, nil

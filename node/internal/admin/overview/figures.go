@@ -78,7 +78,7 @@ func (o *Overview) askNamespace(ctx context.Context, ns namespace.ID, since int6
 	return nodes, missing(o.cfg.Member, answers)
 }
 
-// restoreFrom is how many nodes are asked for old samples after a start. Each node has copies of all nodes' samples.
+// restoreFrom is the number of nodes that a restarted node asks for old samples. A few are enough, because each node copies all nodes' samples.
 const restoreFrom = 2
 
 // copySamples fetches the other nodes' new samples into the history. It returns the nodes that did not answer.
@@ -110,7 +110,7 @@ func (o *Overview) ReadSamples(_ context.Context, q *peerv1.ReadSamplesRequest) 
 	return &peerv1.ReadSamplesResponse{Nodes: o.history.read(q.GetAfterMs(), func(id identity.NodeID) bool { return q.GetCopies() || id == o.cfg.Self })}, nil
 }
 
-// merge adds up the samples of one step. The sum is complete if the samples cover all members, or the leaders of all partitions.
+// merge adds up the samples of one step. The sum is complete if there is a sample from every member, or from every partition's leader.
 func merge(samples []*peerv1.Sample, step int64, partitions int) *waystationv1.FigurePoint {
 	p := &waystationv1.FigurePoint{At: wire.TimestampOf(samples[0].GetAtMs()), Leaderless: math.MaxUint32}
 	var accepted, settled, refused uint64

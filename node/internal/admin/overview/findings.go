@@ -25,9 +25,9 @@ const (
 	maxFindings     = 1000
 )
 
-// check holds the findings from one query to all nodes.
+// A check holds the findings that were collected by querying all nodes once.
 type check struct {
-	findings []finding // sorted by severity, the worst first
+	findings []finding // the most severe findings come first
 	unknown  []string
 	atMs     int64
 }
@@ -56,7 +56,7 @@ func (o *Overview) ListFindings(ctx context.Context, q *waystationv1.ListFinding
 	caller, own := access.FromContext(ctx), namespace.FromContext(ctx).Name
 	out := &waystationv1.ListFindingsResponse{Unknown: c.unknown, CheckedAt: wire.TimestampOf(c.atMs)}
 	for _, f := range c.findings {
-		// A key limited to one namespace sees no cluster-wide finding except noLeader, because a missing leader also stops that namespace's packets.
+		// If a key is limited to one namespace, hide cluster-wide findings. noLeader is shown, because a missing leader also stops that namespace's packets.
 		if caller.Confined() && f.GetNamespace() != own && Kind(f.GetKind()) != noLeader {
 			continue
 		}

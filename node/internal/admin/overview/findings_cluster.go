@@ -20,7 +20,7 @@ const (
 	slowReceipt = time.Second
 	// Receipt latency is measured over the last receiptsMs. A 99th percentile needs at least minReceipts receipts.
 	receiptsMs, minReceipts = 5 * 60_000, 100
-	// maxStopped bounds a node's findings about stopped repositories.
+	// maxStopped limits how many stopped repositories a node reports as findings.
 	maxStopped = 100
 )
 
@@ -53,7 +53,7 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, lastBackupMs, nowM
 	return list
 }
 
-// spansZones reports whether the nodes name several zones. A cluster in one zone is not expected to survive the loss of that zone.
+// spansZones reports whether the nodes are in several zones. A cluster in one zone is not expected to survive the loss of that zone.
 func spansZones(d *waystationv1.DescribeClusterResponse) bool {
 	return len(slices.DeleteFunc(slices.Clone(d.GetZones()), func(z *waystationv1.Zone) bool { return z.GetName() == "" })) > 1
 }

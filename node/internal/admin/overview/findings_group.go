@@ -80,7 +80,7 @@ func (c groupCheck) run() {
 	}
 }
 
-// waitingFor returns the first lane that waits for one of the given reasons, or nil.
+// waitingFor returns the first lane whose status has one of the given reasons, or nil.
 func waitingFor(lanes []*peerv1.InspectedLane, reasons ...diagnosis.Reason) *peerv1.InspectedLane {
 	for _, l := range lanes {
 		if slices.Contains(reasons, diagnosis.Reason(l.GetLane().GetStatus().GetReason())) {
@@ -95,7 +95,7 @@ func (c groupCheck) isBehind(oldest *peerv1.InspectedLane) bool {
 	return age >= behindMs || age >= fallingMs && c.falling
 }
 
-// extent describes how many more packets and repositories are stuck. repos counts the lanes with this problem, and l is the oldest.
+// extent describes how many more packets and repositories are stuck. repos is the number of lanes with this problem, and l is the oldest of them.
 func (c groupCheck) extent(l *peerv1.InspectedLane, repos uint32) (text string) {
 	switch x := l.GetLane(); {
 	case causeOf(l) == diagnosis.CauseNoWorker: // report packets instead, because the count of repositories is incomplete
@@ -116,7 +116,7 @@ func (c groupCheck) report(k Kind, reason, command string) *waystationv1.Finding
 	return f
 }
 
-// reportLane reports a finding whose reason is the lane's status, with the given text appended.
+// reportLane reports a finding about a lane. The finding's reason is the lane's status, followed by the given text.
 func (c groupCheck) reportLane(k Kind, l *peerv1.InspectedLane, more string) *waystationv1.Finding {
 	x := l.GetLane()
 	f := c.report(k, x.GetStatus().GetText(), x.GetStatus().GetRemedy())

@@ -27,7 +27,7 @@ func (o *Overview) pollSilentGroups(ctx context.Context, seen inspectedGroups, c
 	return o.cfg.Workers(ctx, names)
 }
 
-// reportWorkers reports the matching workers, and names the worker with the longest silence.
+// reportWorkers reports one finding for all matching workers. The finding names the worker that has been silent the longest.
 func (c groupCheck) reportWorkers(k Kind, command string, matches func(diagnosis.Worker) bool) {
 	list := slices.DeleteFunc(slices.Clone(c.workers), func(w diagnosis.Worker) bool { return !matches(w) })
 	if len(list) == 0 {

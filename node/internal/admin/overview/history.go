@@ -52,7 +52,7 @@ func (h *history) dropUntil(atMs int64) {
 	maps.DeleteFunc(h.byNode, func(_ identity.NodeID, list []*peerv1.Sample) bool { return len(list) == 0 })
 }
 
-// read returns the samples that are newer than afterMs, for the nodes that pass the filter.
+// read returns, for each node that passes the filter, the samples that are newer than afterMs.
 func (h *history) read(afterMs int64, want func(identity.NodeID) bool) (list []*peerv1.NodeSamples) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -64,7 +64,7 @@ func (h *history) read(afterMs int64, want func(identity.NodeID) bool) (list []*
 	return list
 }
 
-// nextRequest builds the request to the given node for the samples that h does not have yet.
+// nextRequest builds a request that asks the given node for the samples that are missing from h.
 func (h *history) nextRequest(node identity.NodeID, mayRestore bool) *peerv1.ReadSamplesRequest {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -86,7 +86,7 @@ func (h *history) addAnswer(q *peerv1.ReadSamplesRequest, a *peerv1.ReadSamplesR
 	h.restored = h.restored || q.GetCopies()
 }
 
-// receipts adds up the receipt latencies in a node's samples that are newer than afterMs.
+// receipts adds up a node's histograms of receipt latency. It uses only the samples that are newer than afterMs.
 func (h *history) receipts(node identity.NodeID, afterMs int64) (sum metric.Counts) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -69,7 +69,7 @@ func (groups inspectedGroups) of(id repository.GroupID) *peerv1.InspectedGroup {
 	return groups[id]
 }
 
-// stoppedIn returns the repositories of a group whose actors are parked.
+// stoppedIn returns a candidate for each of the group's repositories that has a parked actor.
 func (o *Overview) stoppedIn(g *repository.GroupConfig) (list []candidate) {
 	for _, repo := range o.cfg.Relay.ParkedRepositories() {
 		if id, plain := namespace.Split(repo); id == namespace.Of(g.Name) && g.Filter.TakesRepo(plain) {
@@ -79,7 +79,7 @@ func (o *Overview) stoppedIn(g *repository.GroupConfig) (list []candidate) {
 	return list
 }
 
-// oldestOfEachCause keeps the oldest lanes of each group and cause, up to the limit. The last kept lane also counts the dropped lanes.
+// oldestOfEachCause keeps, for each group and cause, a limited number of the oldest lanes. It adds the dropped lanes to the count of the last lane it keeps.
 func oldestOfEachCause(all []candidate, limit int) (kept []candidate) {
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.group.ID, b.group.ID), cmp.Compare(a.cause, b.cause), cmp.Compare(a.sinceMs, b.sinceMs), cmp.Compare(a.Repo, b.Repo))

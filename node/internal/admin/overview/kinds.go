@@ -56,7 +56,7 @@ const (
 	workerBusy         Kind = "worker_busy"
 )
 
-// The severities.
+// These are the severities that a finding can have.
 const (
 	critical = "critical"
 	warning  = "warning"
@@ -68,7 +68,7 @@ type kindInfo struct {
 	severity, title, remedy string
 }
 
-// kinds is sorted by severity, the worst first.
+// kinds lists all kinds of findings. The most severe kinds come first.
 var kinds = []kindInfo{
 	{noLeader, critical, "Partitions have no leader", "Start the missing nodes with their data folders, or repair the network between them. All acknowledged packets are then available again."},
 	{PacketsLost, critical, "Acknowledged packets were lost", "Send the saved packets again with `dead import --same-ids`, and then delete their files."},

@@ -39,7 +39,7 @@ type Config struct {
 	Groups iter.Seq[*repository.GroupConfig]
 	// GroupID returns the id of a group in the context's namespace, or a refusal.
 	GroupID func(ctx context.Context, name string) (repository.GroupID, error)
-	// Workers asks all nodes for the workers of these groups, by their stored names.
+	// Workers asks all nodes for the workers of the given groups. The groups are identified by their stored names.
 	Workers func(ctx context.Context, groups []string) map[string][]diagnosis.Worker
 	// FallsBehind reports whether a group's backlog has grown within the last minute.
 	FallsBehind func(repository.GroupID) bool
@@ -76,8 +76,8 @@ const (
 // New returns the Overview of a node.
 func New(c Config) *Overview { return &Overview{cfg: c} }
 
-// running returns this node, the partition leaders, and the nodes that sent a heartbeat recently. It omits the other
-// nodes, because waiting for them would only delay the answer.
+// The method running returns this node, the partition leaders, and the nodes that sent a heartbeat recently. It omits
+// the other nodes, because waiting for them would only delay the answer.
 func (o *Overview) running() peers.Nodes {
 	m := o.cfg.Member
 	return m.Select(slices.AppendSeq(m.Leaders().IDs, maps.Keys(m.Contact().Heard))...)

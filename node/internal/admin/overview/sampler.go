@@ -44,7 +44,7 @@ type sampler struct {
 	lastMs            int64
 	receipts          metric.Counts
 	refusals          uint64
-	waited, processed map[string]metric.Counts // the histograms of each group's waiting and processing times
+	waited, processed map[string]metric.Counts // the histograms of the waiting times and the processing times, for each group
 	terms             []uint64                 // the raft term of each partition, or 0 if this node is not its leader
 
 	open    map[namespace.ID]*peerv1.Sample // each namespace's unfinished sample for the current step

@@ -22,8 +22,8 @@ type sharedValue[V any] struct {
 	until time.Time // when the value expires; zero during the computation; guarded by shared.mu
 }
 
-// get runs compute on the first caller's goroutine. compute returns the value and how long to cache it. It needs its
-// own timeout: its context outlives the first caller's, because other callers wait for the value too.
+// get returns the cached value, or calls the given function on the first caller's goroutine. The function returns the value and how long to cache it.
+// The function needs its own timeout: its context is not canceled with the first caller's context, because other callers also wait for the value.
 func (s *shared[K, V]) get(ctx context.Context, key K, compute func(context.Context) (V, time.Duration)) (value V, err error) {
 	s.mu.Lock()
 	now := time.Now()

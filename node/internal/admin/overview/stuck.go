@@ -27,7 +27,7 @@ const (
 	maxAnswerBytes = 64 << 20
 )
 
-// inspection is the merged answers to Inspect.
+// inspection holds the merged responses of the nodes to the call Inspect.
 type inspection struct {
 	answers    map[identity.NodeID]*peerv1.InspectResponse
 	groups     inspectedGroups // each group's lanes are sorted by compareLanes
@@ -68,7 +68,7 @@ func (o *Overview) inspectEverywhere(ctx context.Context, q *peerv1.InspectReque
 	return x
 }
 
-// compareLanes puts the lanes without a worker last, because a million of them would hide all others.
+// compareLanes sorts lanes that lack a worker after the other stuck lanes, because a million such lanes would otherwise hide the others.
 func compareLanes(a, b *peerv1.InspectedLane) int {
 	rank := func(l *peerv1.InspectedLane) int {
 		if c := causeOf(l); c == diagnosis.CauseNoWorker {
@@ -125,7 +125,7 @@ func (o *Overview) ListStuckRepositories(ctx context.Context, q *waystationv1.Li
 	return out, nil
 }
 
-// mayRead reports whether a caller may see the errors of a repository's packets, which may quote their content.
+// mayRead reports whether a caller may see the errors of a repository's packets. This needs a check, because an error may quote a packet's content.
 func mayRead(caller *access.Caller, repo string) bool {
 	return caller.Has(access.Read) && caller.Reaches(repo)
 }

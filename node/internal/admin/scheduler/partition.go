@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// The delay before a refused packet is tried again doubles from minRetry to maxRetry.
+	// A refused packet is retried after a delay. The delay starts at minRetry, and doubles up to maxRetry.
 	minRetry = 250 * time.Millisecond
 	maxRetry = 8 * time.Second
 	// maxBatchPackets and maxBatchBytes limit the scheduled packets of one entry.
@@ -46,7 +46,7 @@ type entry struct {
 	record    *meta.Schedule
 	timetable *schedule.Timetable // nil until it is needed
 	wakeMs    int64               // nothing is due before this time
-	retries   int                 // 0 unless the last attempt was refused
+	retries   int                 // the number of consecutive attempts that were refused
 	warned    bool                // the refusal is in the log
 }
 

@@ -22,8 +22,8 @@ import (
 type Cluster interface {
 	// RequireLevel returns once the cluster may store schedules.
 	RequireLevel(ctx context.Context) error
-	// CurrentView returns a view of meta with every change that was acknowledged before the call.
-	// If patient is true and meta has no leader, CurrentView waits for a leader until ctx ends.
+	// CurrentView returns a view of meta that includes every change that was acknowledged before the call. If patient is
+	// true and meta has no leader, CurrentView waits for a leader until ctx ends.
 	CurrentView(ctx context.Context, patient bool) (*meta.View, error)
 	// Fence returns once every partition refuses the packets of revisions below this one.
 	Fence(ctx context.Context, revision uint64) error

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/shell"
 )
 
-// LeavingWarnings returns a warning for each node whose departure would leave the cluster unable to survive a zone's loss, even after replicas have moved.
+// LeavingWarnings returns a warning for each node that the cluster needs in order to survive a zone's loss. It assumes that replicas can be moved.
 func (s *Survey) LeavingWarnings() map[identity.NodeID]string {
 	// Placement treats the nodes of one zone alike, so only one node of each kind is evaluated.
 	type kind struct {
@@ -30,8 +30,8 @@ func (s *Survey) LeavingWarnings() map[identity.NodeID]string {
 	return warnings
 }
 
-// fatalWithout returns the zones whose loss would stop the cluster after n has left. It reports them only if the cluster survives every
-// zone's loss with n active, ignoring any drain of n. It checks two cases: the other nodes that are down all return, or all stay down.
+// fatalWithout returns the zones whose loss would stop the cluster after n has left. It reports them only if the cluster would survive
+// the loss of any zone if n stayed active. It checks two cases: either all other nodes that are down come back, or they all stay down.
 func (s *Survey) fatalWithout(n *meta.Node) []string {
 	var down []identity.NodeID
 	running := map[string]int{}
@@ -63,8 +63,8 @@ func (s *Survey) viewWith(id identity.NodeID, state meta.NodeState) *meta.View {
 	return &v
 }
 
-// fatalAtRest returns the zones whose loss the cluster would not survive once placement has made all its moves, and
-// all voters are current.
+// fatalAtRest returns the zones whose loss would stop the cluster. It assumes that all planned moves of replicas have
+// finished, and that all voters are up to date.
 func (s *Survey) fatalAtRest(v *meta.View, lost []identity.NodeID) []string {
 	var groups []raftGroup
 	for _, nodes := range placement.Voters(placement.Input{View: v, Replication: s.replication, Lost: lost}) {
@@ -78,8 +78,8 @@ func (s *Survey) fatalAtRest(v *meta.View, lost []identity.NodeID) []string {
 	return s.fatalZones(groups, noNode)
 }
 
-// RemovalWarning returns the node's entry in LeavingWarnings. If there is no entry, it warns if the loss of a zone
-// would be fatal until the node's voters are replaced.
+// RemovalWarning returns the node's entry in LeavingWarnings. If there is no entry, it checks the period before the
+// node's voters are replaced, and warns if the loss of a zone would then stop the cluster.
 func (s *Survey) RemovalWarning(id identity.NodeID) string {
 	if warning := s.LeavingWarnings()[id]; warning != "" {
 		return warning

@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// links records the pairs of running nodes that have no direct connection. Such a pair communicates through a third
-// node, and so depends on the third node's zone. In the zero value all nodes are connected.
+// The type links stores the pairs of running nodes that have no direct connection. Such a pair communicates through a
+// third node, and so depends on the third node's zone. In the zero value all nodes are connected.
 type links struct {
 	broken  map[[2]identity.NodeID]bool // each pair is stored as both {a, b} and {b, a}
 	running []meta.Node

@@ -29,7 +29,7 @@ type Survey struct {
 }
 
 type raftGroup struct {
-	leader *voter // nil without a leader
+	leader *voter // nil if the raft group has no leader
 	voters []voter
 	// quorums are the voter sets in which the group needs a majority. There are several sets during a change of voters. The
 	// list is empty if the group has no leader.

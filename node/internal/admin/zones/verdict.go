@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// enough is the minimum number of zones or voters with which a majority survives a single loss.
+	// The constant enough is the smallest number of zones or voters that still leaves a majority after one of them is lost.
 	enough = 3
-	// maxNamed limits the zones or nodes that a text lists.
+	// maxNamed is the maximum number of zones or nodes that are listed in one message.
 	maxNamed = 5
 )
 
@@ -139,7 +139,7 @@ func (s *Survey) nodesWhere(is func(*meta.Node) bool) string {
 	return listed(names, "and")
 }
 
-// listed joins names as in "a, b or c".
+// listed joins the names into a text such as "a, b or c".
 func listed(names []string, conjunction string) string {
 	var words []string
 	for _, name := range names[:min(len(names), maxNamed)] {

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// cluster has meta and one partition. A node's zone is the first letter of its name, but x means no zone.
+// cluster has meta and one partition. A node's zone is the first letter of its name, but a node whose name starts with x has no zone.
 type cluster struct {
 	view        meta.View
 	reports     map[identity.NodeID]*peerv1.ReportResponse

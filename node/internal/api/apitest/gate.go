@@ -57,7 +57,7 @@ func (g *Gate) Put(name string, m proto.Message) {
 	g.Notify()
 }
 
-// NewKey creates a key of the default namespace with one permission, for all repositories except "other".
+// NewKey creates a key in the default namespace. The key has one permission, which applies to all repositories except the one named "other".
 func (g *Gate) NewKey(name, allow string, limits quota.Limits) (text string, revoke func()) {
 	text = apikey.New()
 	hash, record := apikey.HashOf(text), access.RecordName(namespace.Default, false, name)
@@ -72,7 +72,7 @@ func (g *Gate) NewKey(name, allow string, limits quota.Limits) (text string, rev
 	}
 }
 
-// Questions counts how often the gate has asked the cluster about an unknown key.
+// Questions returns how often the gate has asked the cluster about an unknown key.
 func (g *Gate) Questions() int64 { return g.cluster.questions.Load() }
 
 type idleCluster struct {

@@ -14,12 +14,12 @@ import (
 
 // Relay is an api.Relay that numbers each repository's packets in order of arrival.
 type Relay struct {
-	// Hold makes offered packets wait until Release is called.
+	// If Hold is true, offered packets wait until Release is called.
 	Hold bool
 	// If Refuse is set, valid packets are refused with it. If Refusals is not 0, only that many packets are refused.
 	Refuse   *refuse.Refusal
 	Refusals int
-	// Taken are the accepted packets, and Freed counts the released frames.
+	// The field Taken holds the accepted packets. The field Freed is the number of released frames.
 	Taken []wire.PacketFields
 	Freed int
 
@@ -95,14 +95,14 @@ func (r *Relay) Release() {
 	}
 }
 
-// Forget drops the recorded packets, for tests that send millions.
+// Forget drops the recorded packets, so that a test can send millions of packets without storing them.
 func (r *Relay) Forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Taken, r.heads = nil, nil
 }
 
-// Offers counts the offered frames.
+// Offers returns the number of frames that were offered.
 func (r *Relay) Offers() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -37,8 +37,8 @@ func (c *Copies) checksumAt(ctx context.Context, g storage.RaftGroupID, index ui
 	return out, nil
 }
 
-// failureResponse builds the response for a replica without a checksum. It passes a damaged replica to
-// Config.OnDamage, which quarantines it if other replicas exist.
+// failureResponse builds the response for a replica whose checksum could not be computed. It passes a damaged replica
+// to Config.OnDamage, which quarantines it if other replicas exist.
 func (c *Copies) failureResponse(g storage.RaftGroupID, err error) *peerv1.VerifyResponse {
 	if errors.Is(err, cluster.ErrIndexPassed) { // the replica was already past the requested index, or a snapshot skipped that index
 		return &peerv1.VerifyResponse{Passed: true, Index: c.cfg.Engine.Status(g).Applied}

@@ -14,7 +14,7 @@ type rateLimiter struct {
 	ctx        context.Context //nolint:containedctx // it lives as long as one call
 	bucket     tokenbucket.Bucket
 	bytesRead  int64
-	bytesTaken int64 // the bytes already charged to the token bucket
+	bytesTaken int64 // the bytes that were already charged to the token bucket
 	// scanErr is the error that ended a rateLimitedReader's scan early.
 	scanErr error
 }

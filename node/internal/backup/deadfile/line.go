@@ -20,8 +20,7 @@ const (
 	ReasonUnconfirmed = "unconfirmed"
 )
 
-// Line is one line of an export: the packet, and why it is dead. An import sends only the
-// packet.
+// Line is one line of an export. It holds a packet and the reason why that packet is dead. An import sends only the packet.
 type Line struct {
 	Namespace       string            `json:"namespace,omitempty"` // an export omits the default one
 	RepoID          string            `json:"repo_id"`

@@ -12,7 +12,7 @@ import (
 // Origin identifies the source of exported dead letters.
 type Origin struct{ ClusterID, Namespace, Group string }
 
-// Write writes one export line, which combines the packet's fields in the given Line with the failure details in d.
+// Write writes one line of an export. It takes the packet's fields from the given Line, and the details of the failure from d.
 func (o Origin) Write(w io.Writer, line Line, d *waystationv1.DeadLetter) error {
 	line.RepoID, line.ClusterID, line.Group = d.GetRepoId(), o.ClusterID, o.Group
 	line.Sequence, line.FirstSequence, line.Reason, line.Attempts = d.GetSequence(), d.GetFirstSequence(), d.GetReason(), d.GetAttempts()

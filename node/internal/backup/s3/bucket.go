@@ -38,8 +38,7 @@ type Config struct {
 	RetryDelay time.Duration
 	// MaxAttempts limits the attempts for a request that fails temporarily; 0 means six attempts.
 	MaxAttempts int
-	// Transport sends all requests, also those for credentials; nil means a transport with RootCAs
-	// and the environment's proxy.
+	// Transport sends all requests, including requests for credentials. If it is nil, the client uses RootCAs and the proxy that the environment specifies.
 	Transport http.RoundTripper
 
 	issuer issuer // if set, supplies temporary credentials instead of the keys above

@@ -22,11 +22,11 @@ type issuer interface {
 	String() string
 	// request builds a request for new credentials.
 	request(ctx context.Context) (*http.Request, error)
-	// parse returns the credentials in an answer, or fills in the service's reason for a refusal.
+	// parse returns the credentials in a response body. If the service has refused the request, parse stores the reason in the given Error.
 	parse(body []byte, refusal *Error) credentials.Credentials
 }
 
-// issued holds temporary credentials, and the time at which to renew them.
+// The type issued holds temporary credentials, and the time at which to renew them.
 type issued struct {
 	credentials.Credentials
 	renewAt time.Time

@@ -50,7 +50,7 @@ func (m *inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// config builds a Config from variables written as "NAME=value NAME=value", without the prefix AWS_. A repeated name uses its last value.
+// config builds a Config from variables written as "NAME=value NAME=value", without the prefix AWS_. If a name is repeated, its last value applies.
 func (m *inMemory) config(variables string) (s3.Config, error) {
 	env := map[string]string{}
 	for pair := range strings.SplitSeq(variables, " ") {

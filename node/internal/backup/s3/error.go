@@ -61,8 +61,8 @@ func hasCode(err error, code string) bool {
 	return ok && e.Code == code
 }
 
-// refusal returns the error in a response, or nil. A service may send the status 200 before the work is done, so the
-// body can still hold an error, unless the body is an object's data.
+// refusal returns the error in a response, or nil. A service may send the status 200 before the work is done, so even
+// that response's body is checked for an error. A body that holds an object's data is not checked.
 func refusal(q request, r response) error {
 	ok := r.status/100 == 2
 	if ok && q.byteRange != "" {

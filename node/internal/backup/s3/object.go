@@ -32,7 +32,7 @@ func (b *Bucket) Delete(ctx context.Context, key string) error {
 	return b.wrap("delete", key, err)
 }
 
-// VersionsRemain reports whether the bucket has kept the data of an object that Delete has deleted.
+// VersionsRemain reports whether any call of Delete has only hidden its object, because the bucket keeps old versions.
 func (b *Bucket) VersionsRemain() bool { return b.versioned.Load() }
 
 func (b *Bucket) wrap(verb, key string, err error) error {

@@ -131,7 +131,7 @@ func (b *Bucket) sign(ctx context.Context, q request) (*http.Request, error) {
 		r.Header.Set("Range", q.byteRange)
 	}
 	if q.method == http.MethodPut {
-		// Amazon requires a checksum in a bucket with Object Lock, and the signature's hash does not count. The newer
+		// If a bucket has Object Lock, Amazon requires a checksum in addition to the signature's hash. The newer
 		// x-amz-checksum headers would also work, but several services refuse them.
 		digest := md5.Sum(q.body)
 		r.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(digest[:]))

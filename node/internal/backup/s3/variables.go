@@ -12,8 +12,8 @@ import (
 // variables returns the value of an environment variable, or "".
 type variables func(name string) string
 
-// ReadVariables applies the environment variables of the AWS SDKs. It sets the credentials and
-// MaxAttempts, and Endpoint and Region if they are empty. It contacts no service.
+// ReadVariables applies the environment variables of the AWS SDKs. It sets the credentials and MaxAttempts. It also
+// sets Endpoint and Region if they are empty. It contacts no service.
 func (c *Config) ReadVariables(getenv func(name string) string) error {
 	// A secret that was made from a file often ends with a line break.
 	v := variables(func(name string) string { return strings.TrimSpace(getenv(name)) })
@@ -27,8 +27,8 @@ func (c *Config) ReadVariables(getenv func(name string) string) error {
 	return c.chooseCredentials(v)
 }
 
-// chooseCredentials uses the first source that has a variable, in the order of the AWS SDKs. It never falls back to a
-// later source, because that source may have an identity that the user did not intend.
+// chooseCredentials checks the sources of credentials in the same order as the AWS SDKs, and uses the first source for which a
+// variable is set. It never falls back to a later source, because that source may have an identity that the user did not intend.
 func (c *Config) chooseCredentials(v variables) (err error) {
 	c.AccessKeyID, c.SecretAccessKey, c.SessionToken = v("AWS_ACCESS_KEY_ID"), v("AWS_SECRET_ACCESS_KEY"), v("AWS_SESSION_TOKEN")
 	switch {

@@ -17,7 +17,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// The codes of waystationv1.Error that the tools tell apart.
+// These are the codes of waystationv1.Error that the tools handle specially.
 const (
 	codeInvalid         = "INVALID_ARGUMENT"
 	codeNotFound        = "NOT_FOUND"
@@ -33,7 +33,7 @@ const (
 
 const (
 	minRetryDelay = 200 * time.Millisecond
-	// optionalLimit bounds a call that only adds detail to an answer.
+	// optionalLimit is the timeout for a call that only adds detail to an answer.
 	optionalLimit = 3 * time.Second
 )
 
@@ -130,7 +130,7 @@ func (t *tools) retry(ctx context.Context, try func() error) error {
 	}
 }
 
-// call makes a call of the API with retries.
+// call invokes an API method, and retries after temporary errors.
 func call[Q, A any](ctx context.Context, t *tools, method func(context.Context, Q, ...grpc.CallOption) (A, error), q Q) (answer A, err error) {
 	err = t.retry(ctx, func() (err error) {
 		answer, err = method(ctx, q)
@@ -139,7 +139,7 @@ func call[Q, A any](ctx context.Context, t *tools, method func(context.Context, 
 	return answer, err
 }
 
-// optional makes a call that only adds detail, and returns nil after an error. Tools must also work for a key without the read permission.
+// optional makes a call whose result is not essential. It returns nil after an error, because the tools must also work without the read permission.
 func optional[Q, A any](ctx context.Context, method func(context.Context, Q, ...grpc.CallOption) (*A, error), q Q) *A {
 	ctx, cancel := context.WithTimeout(ctx, optionalLimit)
 	defer cancel()

@@ -53,7 +53,7 @@ func decodeArguments(raw json.RawMessage, schema *jsonschema.Schema, in any) err
 	return err
 }
 
-// convert returns a value in the property's type, and a description of that type.
+// convert converts a JSON value to the property's type. It also returns a description of that type.
 func convert(raw json.RawMessage, property *jsonschema.Schema) (value any, want string, ok bool) {
 	switch text := textOf(raw); {
 	case property.Enum != nil:
@@ -79,14 +79,14 @@ func convert(raw json.RawMessage, property *jsonschema.Schema) (value any, want 
 	}
 }
 
-// membersOf returns the members of a JSON object that are not null.
+// membersOf returns the non-null members of a JSON object.
 func membersOf(object string) (members map[string]json.RawMessage, ok bool) {
 	ok = object == "" || json.Unmarshal([]byte(object), &members) == nil
 	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" })
 	return members, ok
 }
 
-// textOf returns the content of a JSON string, "" for null, and any other value as it is written.
+// textOf returns the content of a JSON string. For null it returns "", and for any other value it returns the JSON text.
 func textOf(raw json.RawMessage) (text string) {
 	if json.Unmarshal(raw, &text) != nil {
 		return string(raw)

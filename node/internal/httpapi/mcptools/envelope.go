@@ -6,7 +6,7 @@ import (
 	"errors"
 )
 
-// The methods that the transports act on before the SDK sees them.
+// The transports handle these methods before the SDK sees them.
 const (
 	MethodInitialize = "initialize"
 	MethodCancelled  = "notifications/cancelled"

@@ -19,7 +19,7 @@ import (
 
 const maxFilterBytes = 200
 
-// groupSummary has no counts if the key may not see them, or if a partition did not answer.
+// groupSummary describes a group. The counts are omitted if the caller may not see them, or if a partition did not answer.
 type groupSummary struct {
 	Name      string  `json:"name"`
 	Repos     string  `json:"only_repos,omitempty"` // repository patterns: a trailing * matches any suffix, and a leading ! excludes
@@ -51,8 +51,8 @@ func groupNamed(groups []*waystationv1.Group, name string) *waystationv1.Group {
 	return nil
 }
 
-// existingGroup checks that the named group exists, and returns its name. Without a name, it returns the only group, or
-// the only group whose filter accepts the work. repo and sequence may be zero.
+// existingGroup checks that the named group exists, and returns its name. If no name is given, it succeeds when only
+// one group exists, or when only one group's filter accepts the work. repo and sequence may be zero.
 func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence uint64) (string, error) {
 	resp, err := call(ctx, t, t.api.ListGroups, &waystationv1.ListGroupsRequest{})
 	groups := resp.GetGroups()
@@ -72,7 +72,7 @@ func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence u
 	return name, nil
 }
 
-// takers filters the groups in two steps: by whether they accept the repository, and then the packet. It skips a step that would leave no group.
+// takers keeps the groups that accept the repository, and then keeps those that accept the packet. It skips a step that would leave no group.
 func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo string, sequence uint64) []*waystationv1.Group {
 	narrow := func(takes func(*waystationv1.Group) bool) {
 		if slices.ContainsFunc(groups, takes) {

@@ -15,7 +15,7 @@ const renewalsPerLease = 5
 
 // keeper renews the leases of an agent that is connected over standard input and output. The leases are short, so that
 // they expire soon if this process is killed. If the agent misses its deadline or disconnects, the keeper settles the
-// lease as failed. The failure counts as an attempt, so that work that crashes every agent becomes a dead letter.
+// lease as failed. The failure counts as an attempt, so that a packet becomes a dead letter if it crashes every agent.
 //
 // A nil keeper renews nothing. Each lease is then long enough to last until the agent's deadline.
 type keeper struct {
@@ -43,8 +43,8 @@ func (k *keeper) leaseFor(silence time.Duration) time.Duration {
 	return min(k.lease, silence)
 }
 
-// hold starts renewing a lease, or extends its deadline. It returns the agent's deadline, or the zero time if the keeper is nil.
-// An expired deadline is not extended, because the method keep may already be settling the lease as failed.
+// hold starts renewing a lease, or extends its deadline. It returns the agent's deadline, or the zero time if the
+// keeper is nil. An expired deadline is not extended, because keeper.keep may already be settling the lease as failed.
 func (k *keeper) hold(h handle) (deadline time.Time, inTime bool) {
 	if k == nil {
 		return time.Time{}, true

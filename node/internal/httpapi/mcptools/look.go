@@ -66,7 +66,7 @@ func (t *tools) look(ctx context.Context, in lookInput) (out *lookOutput, err er
 	return out, nil
 }
 
-// listPage returns the elements from offset on, and the offset of the next page or 0.
+// listPage returns the page that starts at the given offset. It also returns the next page's offset, which is 0 after the last page.
 func listPage[T any](all []T, offset uint64) (list []T, next uint64) {
 	if list = all[min(offset, uint64(len(all))):]; len(list) > listLength {
 		return list[:listLength], offset + listLength
@@ -108,7 +108,7 @@ func (t *tools) lookAtGroups(ctx context.Context, in lookInput) (*lookOutput, er
 	return out, nil
 }
 
-// addRepos adds the group's repositories to the output, sorted by descending amount of work.
+// addRepos adds the group's repositories to the output. The repositories that have the most work come first.
 func (t *tools) addRepos(ctx context.Context, in lookInput, out *lookOutput) error {
 	limit := min(in.Offset, maxListedRepos) + listLength + 1
 	resp, err := call(ctx, t, t.api.ListRepositories, &waystationv1.ListRepositoriesRequest{Group: in.Group, Limit: uint32(min(limit, maxListedRepos))})

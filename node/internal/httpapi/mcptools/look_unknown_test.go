@@ -9,7 +9,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// leaderless lists a group whose partition did not answer.
+// leaderless is a fake client that lists a group whose partition did not answer.
 type leaderless struct{ waystationv1.WaystationClient }
 
 func (leaderless) ListGroups(context.Context, *waystationv1.ListGroupsRequest, ...grpc.CallOption) (*waystationv1.ListGroupsResponse, error) {

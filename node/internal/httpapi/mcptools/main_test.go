@@ -69,7 +69,7 @@ func (r *relay) publish(p *waystationv1.CodePacket) {
 	testkit.Must(r.Publish(r.t.Context(), &waystationv1.PublishRequest{Packet: p}))
 }
 
-// intercepted is a connection that passes each call to a function, with the call's short name.
+// intercepted is a connection that passes each call and its short name to a function.
 type intercepted struct {
 	*grpc.ClientConn
 	around func(name string, invoke func() error) error
@@ -103,7 +103,7 @@ func (r *relay) connect(transport mcp.Transport, awaitServer func()) *agent {
 	return a
 }
 
-// agent returns an agent that uses the kind of server that a node runs at /mcp.
+// agent returns a new agent. Its server is of the same kind as a node's server at /mcp.
 func (r *relay) agent() *agent {
 	ours, theirs := mcp.NewInMemoryTransports()
 	session := testkit.Must(mcptools.NewServer(r, "test").Connect(r.t.Context(), theirs, nil))
@@ -207,7 +207,7 @@ func (a *agent) outcome() answer {
 	return a.call("wait", args{"repo": "acme/api", "sequence": 1, "wait_seconds": 0})
 }
 
-// late checks that each tool refuses the handle of an ended lease, and that each refusal tells the agent how to continue.
+// The helper late verifies that each tool refuses the handle of an ended lease, and that each refusal tells the agent how to continue.
 func (a *agent) late(handle any, why string) {
 	a.t.Helper()
 	for tool, in := range map[string]args{"progress": {"message": "late"}, "finish": {"result": "late"}, "give_back": {"outcome": "rejected", "reason": "late"}} {

@@ -37,8 +37,8 @@ func pageOf(data []byte, offset uint64) *page {
 	return w.page()
 }
 
-// contentPage is like pageOf for a packet's decoded content. A few KiB can expand to many MiB, and a node serves many
-// callers at once, so the decoded content is never in memory as a whole.
+// contentPage is like pageOf, but first decodes a packet's content. A few KiB can expand to many MiB, and a node
+// serves many callers at once, so the decoded content is never in memory as a whole.
 func contentPage(p *waystationv1.CodePacket, offset uint64) *page {
 	w := newPageWriter(offset)
 	if err := decodeContent(w, p); err != nil {
@@ -71,7 +71,7 @@ type pageWriter struct {
 	offset int    // the page's offset in the text
 	size   int    // the number of bytes received so far
 	head   []byte // the text's beginning
-	from   int    // the offset in the text at which the field part starts
+	from   int    // the offset in the text at which pageWriter.part starts
 	part   []byte // the page's bytes, plus a margin of one character on each side
 }
 
@@ -115,7 +115,7 @@ func (w *pageWriter) page() *page {
 	return p
 }
 
-// characterStart returns the index of the character that contains data[at].
+// characterStart returns the index of the first byte of the character that contains data[at].
 func characterStart(data []byte, at int) int {
 	for back := 1; back < utf8.UTFMax && back <= at; back++ {
 		if _, size := utf8.DecodeRune(data[at-back:]); size > back {

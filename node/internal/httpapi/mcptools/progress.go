@@ -66,7 +66,7 @@ func (t *tools) renew(ctx context.Context, h handle) (expires time.Time, err err
 	return expires, asLost(err)
 }
 
-// appendOutput adds a message to the live output, unless the output ends with it already.
+// appendOutput adds a message to the live output, unless the output already ends with that message.
 func (t *tools) appendOutput(ctx context.Context, h handle, message []byte) error {
 	if len(message) > maxMessageBytes {
 		return invalid("message", fmt.Sprintf("has more than %d bytes", maxMessageBytes))

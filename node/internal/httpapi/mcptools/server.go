@@ -1,9 +1,9 @@
 // Package mcptools lets coding agents work on packets through the Model Context Protocol. It uses only the public
 // API, so that `waystation mcp` and a node's /mcp serve the same tools.
 //
-// server.go lists the tools with their descriptions. take.go leases one packet and returns a handle (handle.go), with
-// which progress.go and settle.go continue at any server. send.go and look.go need no handle. Over standard input and
-// output, keeper.go renews the leases and ends them when the agent vanishes. ADR 0049 has the reasons.
+// server.go lists the tools with their descriptions. take.go leases one packet and returns a handle (handle.go).
+// progress.go and settle.go accept that handle on any server. send.go and look.go need no handle. Over standard input
+// and output, keeper.go renews the leases and ends them when the agent vanishes. ADR 0049 has the reasons.
 package mcptools
 
 import (
@@ -153,7 +153,7 @@ func toolError(err error) *mcp.CallToolResult {
 	return result
 }
 
-// inputSchema returns the schema of In, with the defaults and lists of values that a struct tag cannot state.
+// inputSchema returns the schema of the type In. It adds the defaults and the allowed values, because struct tags cannot express them.
 func inputSchema[In any]() *jsonschema.Schema {
 	schema, err := jsonschema.For[In](nil)
 	if err != nil {
@@ -172,8 +172,7 @@ func inputSchema[In any]() *jsonschema.Schema {
 	return schema
 }
 
-// waitEnd returns when a wait of the requested length ends. A wait above the limit is shortened, since the agent has
-// to call again either way.
+// waitEnd returns the time at which a wait of the requested length ends. A wait above the limit is shortened, since the agent has to call again either way.
 func waitEnd(seconds uint32) time.Time {
 	return time.Now().Add(time.Duration(min(seconds, maxWaitSeconds)) * time.Second)
 }

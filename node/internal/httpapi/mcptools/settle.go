@@ -9,7 +9,7 @@ import (
 
 const (
 	maxDelaySeconds = 24 * 3600
-	// detachedLimit bounds a settlement that no agent waits for.
+	// detachedLimit is the timeout for a settlement that is sent when no agent is waiting for the answer.
 	detachedLimit = 5 * time.Second
 )
 
@@ -72,7 +72,7 @@ func (t *tools) settleFor(ctx context.Context, text string, s *waystationv1.Sett
 	return dead, err
 }
 
-// settle completes s from the handle, and sends it. dead is true if the packet has become a dead letter.
+// settle copies the lease's identity from the handle into s, and sends s. It returns true if the packet has become a dead letter.
 func (t *tools) settle(ctx context.Context, h handle, s *waystationv1.Settlement) (dead bool, err error) {
 	s.RepoId, s.Sequence, s.LeaseToken = h.repo, h.sequence, h.token
 	err = t.retry(ctx, func() error {
@@ -92,7 +92,7 @@ func (t *tools) settleDetached(ctx context.Context, h handle, s *waystationv1.Se
 	_, _ = t.settle(ctx, h, s) // if the settlement fails, the lease expires by itself
 }
 
-// asLost rewrites the refusals that mean that a lease has ended, and returns other errors unchanged.
+// asLost rewrites a refusal if it means that the lease has ended. It returns other errors unchanged.
 func asLost(err error) error {
 	if err == nil {
 		return nil

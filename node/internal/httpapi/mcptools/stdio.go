@@ -24,8 +24,8 @@ type stdio struct {
 	in       *bufio.Reader
 	unread   []byte // the rest of the current line
 	version  string // the protocol version from the first "initialize" request
-	accepted bool   // at least one line was a valid message
-	refused  bool   // at least one line was invalid
+	accepted bool   // true if at least one line was a valid message
+	refused  bool   // true if at least one line was invalid
 
 	writing sync.Mutex
 	out     io.Writer
@@ -108,7 +108,7 @@ func (s *stdio) check(line []byte, messages []Envelope) *jsonrpc.Error {
 	return nil
 }
 
-// Write writes one whole line, unless it answers a cancelled call. Clients report such an answer as an error.
+// Write writes one whole line. It drops the answer to a cancelled call, because clients report such an answer as an error.
 func (s *stdio) Write(line []byte) (int, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()

@@ -72,7 +72,7 @@ func (t *tools) take(ctx context.Context, in takeInput) (*takeOutput, error) {
 	return out, nil
 }
 
-// pull leases one packet. It returns nil if there is none before the given time.
+// pull leases one packet. It returns nil if no packet becomes available before the given time.
 //
 // A pull first returns the leases that its worker already holds. So once a pull has returned a packet, its worker name is
 // never used again: a second agent would get the same lease. Other names are reused, which recovers a lease whose answer

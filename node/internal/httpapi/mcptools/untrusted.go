@@ -16,8 +16,8 @@ const (
 	maxNoteBytes     = 2_000  // limits an error text or an excerpt of the latest output
 )
 
-// untrusted has all text that senders and other workers have written, apart from names of repositories. That text is
-// only ever a JSON string in this object, so it can neither end the object nor pose as a field of the answer.
+// The type untrusted holds all text that senders and other workers have written, except repository names. That text
+// is only ever a JSON string in this object, so it can neither end the object nor pose as a field of the answer.
 type untrusted struct {
 	Warning      string            `json:"_warning"`
 	ID           string            `json:"id,omitempty"`

@@ -55,7 +55,7 @@ type operation struct {
 
 type description struct {
 	operations []operation
-	// answers is one schema for all responses. It describes an object that maps "OPERATION STATUS" or "error" to a response body.
+	// The field answers is one schema for all responses. It describes an object that maps "OPERATION STATUS" or "error" to a response body.
 	answers *jsonschema.Resolved
 }
 

@@ -50,8 +50,8 @@ func idInBody(header http.Header, body []byte) string {
 // maxStemBytes leaves room for a suffix in the 256 bytes of a packet's id.
 const maxStemBytes = 240
 
-// Variant returns a distinct id for a webhook that shares its sender's id with another webhook. The result is the id,
-// "~" and eight hexadecimal digits derived from the bytes that distinguish the two.
+// Variant returns a distinct id for a webhook that shares its sender's id with another webhook. It appends "~" and
+// eight hexadecimal digits to the id. The digits are derived from the bytes that distinguish the two webhooks.
 func Variant(id string, distinction []byte) string {
 	digest := sha256.New()
 	digest.Write([]byte(id))

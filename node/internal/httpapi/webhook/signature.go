@@ -20,7 +20,7 @@ import (
 // Provider is a kind of sender whose signatures a node can verify.
 type Provider string
 
-// The providers. Standard is any sender that follows Standard Webhooks, such as Svix and `work --forward`.
+// These are the supported providers. The value Standard means any sender that follows Standard Webhooks, such as Svix and `work --forward`.
 const (
 	GitHub   Provider = "github"
 	GitLab   Provider = "gitlab"

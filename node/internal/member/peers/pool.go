@@ -49,8 +49,8 @@ func WideWindows() Windows {
 	}
 }
 
-// connectTimeout limits the total time for a new connection's handshakes, even through a third node to a distant node. Calls
-// to an unreachable node fail sooner, because the first handshake has its own timeout, which depends on the round trip.
+// connectTimeout limits the total time for a new connection's handshakes. It is long enough to reach a distant node through a third
+// node. Calls to an unreachable node fail sooner, because the first handshake has its own timeout, which depends on the round trip.
 const connectTimeout = 4 * time.Second
 
 // Pool caches one connection for each pair of node and address. It is safe for concurrent use.
@@ -70,8 +70,8 @@ type connKey struct{ node, addr string }
 // Dial connects to an address, as net.Dialer's DialContext does.
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-// NewPool returns an empty pool. config is nil for connections without TLS. A nil dial means net.Dialer. The given dial
-// options override the pool's defaults.
+// NewPool returns an empty pool. config is nil for connections without TLS. If the dial function is nil, the pool
+// uses net.Dialer. The given dial options override the pool's defaults.
 func NewPool(config *tls.Config, dial Dial, last ...grpc.DialOption) *Pool {
 	creds := insecure.NewCredentials()
 	if config != nil {

@@ -21,10 +21,10 @@ func option(method string, x protoreflect.ExtensionType) string {
 	return value
 }
 
-// PermissionOf returns the name of the public call whose permission the given peer method requires, or "" if it requires no permission.
+// PermissionOf returns the name of the public call that needs the same permission as the given peer method. It returns "" if no permission is needed.
 func PermissionOf(method string) string { return option(method, peerv1.E_PermissionOf) }
 
-// wireServices divides the service's methods by the service name that they have on the wire.
+// wireServices groups the service's methods by the service name that they have on the wire.
 func wireServices() map[string]*grpc.ServiceDesc {
 	all, parts := &peerv1.Peer_ServiceDesc, map[string]*grpc.ServiceDesc{}
 	partOf := func(method string) *grpc.ServiceDesc {
@@ -45,14 +45,14 @@ func wireServices() map[string]*grpc.ServiceDesc {
 	return parts
 }
 
-// Register serves each method of service under its name on the wire.
+// Register registers each method of the given service under the name that the method has on the wire.
 func Register(s grpc.ServiceRegistrar, service peerv1.PeerServer) {
 	for _, part := range wireServices() {
 		s.RegisterService(part, service)
 	}
 }
 
-// withWireNames returns dial options that send each call of the service under its name on the wire.
+// withWireNames returns dial options that replace each method's name with the name that the method has on the wire.
 func withWireNames() []grpc.DialOption {
 	names := map[string]string{}
 	for service, part := range wireServices() {

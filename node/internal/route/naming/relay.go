@@ -16,7 +16,7 @@ import (
 const resolveTimeout = time.Second
 
 // Relay wraps r, so that packets may use any spelling of a repository's name. The result implements api.Resolver,
-// with which api.Calls resolves the name in a call about one repository.
+// which api.Calls uses to resolve the name when a call concerns a single repository.
 func (n *Names) Relay(r api.RoutedRelay) api.RoutedRelay { return &resolvingRelay{r, n} }
 
 type resolvingRelay struct {

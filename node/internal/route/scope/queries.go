@@ -140,7 +140,7 @@ func qualifyLane(ctx context.Context, repo, group *string) (err error) {
 	return err
 }
 
-// qualifyOptionalGroup is like qualifyLane for a group that may be empty.
+// qualifyOptionalGroup is like qualifyLane, but the group's name may be empty.
 func qualifyOptionalGroup(ctx context.Context, repo, group *string) (err error) {
 	if *group != "" {
 		return qualifyLane(ctx, repo, group)

@@ -1,6 +1,5 @@
-// Package scope is the boundary between plain and stored names, on a partition's leader. Above it,
-// in node/internal/api and node/internal/route, a request has plain names and its namespace in the context. Below it, in
-// actors, all names are stored names. Start with delivery.go.
+// Package scope is the boundary between plain and stored names, on a partition's leader. Above it, in node/internal/api and node/internal/route,
+// a request has plain names, and the context holds its namespace. Below it, in actors, all names are stored names. Start with delivery.go.
 //
 // A plain name that begins like a stored one would reach into another namespace, so it is refused here.
 // Publishing does not pass this package: actors.Frame carries its namespace, because the packets' bytes

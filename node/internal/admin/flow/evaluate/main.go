@@ -3,7 +3,7 @@
 //	go run ./node/internal/admin/flow/evaluate FILE.csv...
 //
 // A file has one row a minute, with the count in its last column, and may start with a header. An empty count is a
-// gap. The first seven days are only learned from, and the rest is scored.
+// gap. The first seven days train the model. Only the forecasts for the later days are scored.
 package main
 
 import (

@@ -12,9 +12,9 @@ const (
 // fit learns the signals' weights for one forecast distance, by least squares. Each sample is weighted by the inverse
 // of its forecast error. This minimizes absolute instead of squared errors, so a single burst does not dominate.
 type fit struct {
-	// Products has the decaying sums of the products of two signals: the lower triangle, row by row.
+	// Products holds, for each pair of signals, the decaying sum of their products. It stores the lower triangle of that matrix, row by row.
 	Products [signalCount * (signalCount + 1) / 2]float32
-	// Targets has the decaying sums of each signal multiplied by the change that followed.
+	// Targets holds, for each signal, a decaying sum. Each term is the signal times the subsequent change of the series.
 	Targets     [signalCount]float32
 	TypicalMiss float32
 }

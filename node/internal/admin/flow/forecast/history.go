@@ -42,12 +42,12 @@ type history struct {
 	Newest Minute
 	Codes  [kept]uint8
 	Exact  [span]float32 // the unrounded values of recent minutes; invalid for a minute that Codes marks as a gap
-	// DayErrors has one element for each earlier day: the decaying sum of the differences between each value and the
-	// value at the same time on that day. DayCounts has the sums' weights.
+	// DayErrors has one decaying sum for each earlier day. Each term is the difference between a value and the value at
+	// the same time on that day. DayCounts holds the total weight of each sum.
 	DayErrors, DayCounts [days]float32
 }
 
-// moveTo sets the newest minute, forwards or backwards. The skipped minutes become gaps.
+// moveTo changes the newest minute to a later or an earlier minute. The skipped minutes become gaps.
 func (h *history) moveTo(at Minute) {
 	from, to := min(h.Newest, at), max(h.Newest, at)
 	for m := max(from, to-kept) + 1; m <= to; m++ {
@@ -109,7 +109,7 @@ func (h *history) dayWeights() (weights [days]float64) {
 	return weights
 }
 
-// usual returns the weighted mean of a minute's values on the earlier days.
+// usual returns the weighted mean of the values that the series had at the same time on earlier days.
 func (h *history) usual(at Minute, weights *[days]float64) (value float64, ok bool) {
 	var sum, total float64
 	for i, weight := range weights {

@@ -74,7 +74,7 @@ func randomWalk(r *rand.Rand) load {
 	}
 }
 
-// bursts begin about every three hours, and last for about a quarter of an hour.
+// bursts returns a load in which a burst begins about every three hours, and lasts for about a quarter of an hour.
 func bursts(r *rand.Rand) load {
 	var height float64
 	return func(int) float64 {

@@ -13,7 +13,7 @@ const Horizon = 10
 // Minute counts the minutes since the Unix epoch. It is never negative.
 type Minute int64
 
-// Line is a forecast: one value for each minute after the newest.
+// Line is a forecast. It has one value for each of the minutes that follow the newest observed minute.
 type Line [Horizon]float64
 
 const (
@@ -27,7 +27,7 @@ const (
 // empty model. It is not safe for concurrent use.
 type Model struct{ s state }
 
-// state has exported fields for encoding/binary.
+// state holds a Model's data. Its fields are exported, because encoding/binary requires that.
 type state struct {
 	History history
 	Fits    [Horizon]fit
@@ -35,12 +35,12 @@ type state struct {
 	Pending [Horizon][Horizon]float32
 	// Corrected and Uncorrected are decaying sums of absolute errors.
 	Corrected, Uncorrected float64
-	// Learned counts the observed minutes.
+	// Learned is the number of minutes that the model has observed.
 	Learned int64
 }
 
-// Observe adds the value of a minute that has ended. Skipped minutes are gaps, and so is a value that is
-// negative or NaN. A minute before the newest means that the clock was set back: later values are dropped.
+// Observe adds the value of a minute that has ended. Skipped minutes, negative values and NaN become gaps. If the
+// minute is earlier than the newest minute, the clock was set back, so the later values are dropped.
 func (m *Model) Observe(at Minute, value float64) {
 	s := &m.s
 	s.History.moveTo(at)
@@ -82,7 +82,7 @@ func (s *state) corrected(w *window) (line Line) {
 	return line
 }
 
-// Forecast returns the values of the minutes after the newest. ok is false if the last ten minutes are all gaps.
+// Forecast predicts the values of the minutes that follow the newest observed minute. ok is false if the last ten minutes are all gaps.
 func (m *Model) Forecast() (line Line, ok bool) {
 	s := &m.s
 	for age := range Minute(Horizon) {
@@ -134,7 +134,7 @@ func (m *Model) Merge(other *Model) {
 	m.s = mine
 }
 
-// encodingVersion starts an encoded model. It must change with state's layout or meaning.
+// encodingVersion is the first byte of an encoded model. Increase it when the layout or the meaning of the type state changes.
 const encodingVersion = 1
 
 // ErrEncoding means that the input is not a model in the current encoding version.

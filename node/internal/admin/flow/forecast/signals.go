@@ -3,7 +3,7 @@ package forecast
 import "slices"
 
 const (
-	// now is the newest minute's index in a window.
+	// The constant now is the index of the newest minute in a window.
 	now = span - 1
 	// blur is the radius, in minutes, of the moving average that smooths the values of earlier days.
 	blur = 7
@@ -22,8 +22,8 @@ func (h *history) window() (w window) {
 	return w
 }
 
-// fill reads consecutive minutes. It fills a gap with the previous value, or a leading gap with the first value, so
-// that gaps do not look like changes.
+// fill reads consecutive minutes. It fills a gap with the previous value, so that the gap does not look like a
+// change. A gap at the beginning gets the first known value.
 func fill(into []float64, first Minute, read func(Minute) (float64, bool)) {
 	found := false
 	for i := range into {
@@ -65,12 +65,13 @@ func (w *window) signals(at, ahead int) signals {
 	}
 }
 
-// ceiling limits a forecast to twice the largest of the recent, hour-old and usual values. An idle period therefore gets exactly 0.
+// ceiling returns the upper limit of a forecast, which is 0 in an idle period. The limit is twice the maximum of the
+// recent values, the value of an hour earlier, and the usual value at that time of day.
 func (w *window) ceiling(ahead int) float64 {
 	return 2 * max(slices.Max(w.values[now-Horizon:]), w.values[now+ahead-hour], w.usual[now+ahead])
 }
 
-// mean returns the mean of the n values that end at an index.
+// mean returns the mean of n consecutive values, up to and including values[last].
 func mean(values []float64, last, n int) float64 {
 	sum := 0.0
 	for _, x := range values[last-n+1 : last+1] {

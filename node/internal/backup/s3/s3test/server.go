@@ -1,6 +1,5 @@
-// Package s3test has an in-memory S3 service with one bucket, for tests. It checks the access key
-// and the hash of each body, but not the signature. It requires Content-MD5 for uploads, as Amazon
-// does in a bucket with Object Lock. Its lists have two entries on a page.
+// Package s3test has an in-memory S3 service with one bucket, for tests. It checks the access key and the hash of each body, but not the
+// signature. It requires Content-MD5 for uploads, as Amazon does in a bucket with Object Lock. Each page of a listing has at most two entries.
 package s3test
 
 import (
@@ -39,7 +38,7 @@ type Server struct {
 	objects   map[string][]byte
 	uploads   map[string]*upload // by id
 	started   int
-	markers   map[string]int // the number of delete markers by key; nil without versioning
+	markers   map[string]int // the number of delete markers for each key; nil if versioning is off
 	sessions  []time.Time    // when each of the issued credentials expires
 	intercept func(http.ResponseWriter, *http.Request) bool
 }
@@ -72,14 +71,14 @@ func (s *Server) Intercept(f func(http.ResponseWriter, *http.Request) bool) {
 	s.intercept = f
 }
 
-// EnableVersioning makes each deletion add a delete marker. Listings then still show the deleted object's folder, as in MinIO and SeaweedFS.
+// EnableVersioning turns versioning on: each deletion then adds a delete marker. Listings keep showing the object's folder, as in MinIO and SeaweedFS.
 func (s *Server) EnableVersioning() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.markers = map[string]int{}
 }
 
-// DeleteMarkers returns the number of delete markers by key.
+// DeleteMarkers returns, for each key, the number of delete markers.
 func (s *Server) DeleteMarkers() map[string]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
