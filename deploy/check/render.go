@@ -27,7 +27,7 @@ type Options struct {
 	Files     []string // files of values, in the chart's folder
 	Values    string   // YAML that overrides Files
 	Upgrade   bool
-	// Kubernetes is the server's version; default: 1.34.0.
+	// Kubernetes is the version of the API server. The default is 1.34.0.
 	Kubernetes string
 	// Present are the objects that the templates find with lookup. Each needs its kind and name.
 	Present []runtime.Object

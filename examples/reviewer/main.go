@@ -1,8 +1,8 @@
 // Command reviewer is a worker that asks a language model to review pushes. docs/guides/reviewer.md explains it.
 //
-// A push is a packet with the metadata branch, before and after, and a cost: the most tokens that its review
-// may use. The group's settings choose the newest push of each branch and keep the provider's limits, so the
-// worker has no code for either.
+// Each push is sent as a packet that has the metadata "branch", "before" and "after". The packet's cost is the maximum
+// number of tokens that the review may use. The consumer group is configured to deliver the newest push of each branch
+// and to respect the provider's limits, so the worker needs no code for these tasks.
 package main
 
 import (

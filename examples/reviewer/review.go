@@ -70,7 +70,7 @@ func (r *reviewer) prompt(ctx context.Context, d *client.Delivery) (string, erro
 	return question + string(diff), r.forgeJudge.Settle(ctx, d, began, failure)
 }
 
-// fetch sends a request to the Git server, and returns the response body, truncated to the limit.
+// fetch sends a request to the Git server, and returns the response body. A body that exceeds the limit is truncated.
 func fetch(req *http.Request, limit int64) ([]byte, *provider.Failure) {
 	resp, failure := provider.Send(http.DefaultClient, req)
 	if failure != nil {
@@ -98,7 +98,7 @@ func (r *reviewer) probe(ctx context.Context, _ *provider.Failure) bool {
 	return failure == nil
 }
 
-// ask copies the model's answer to w as it arrives, and returns the tokens that the provider has counted.
+// ask copies the model's answer to w as it arrives, and returns the number of tokens that the provider has counted.
 func (r *reviewer) ask(ctx context.Context, prompt string, maxTokens int, w io.Writer) (uint32, *provider.Failure) {
 	body, err := json.Marshal(map[string]any{
 		"model": r.model, "max_tokens": maxTokens, "messages": []map[string]string{{"role": "user", "content": prompt}},

@@ -14,9 +14,9 @@ import (
 	"github.com/waystation/waystation/deploy/check"
 )
 
-// routingTest is a promtool test with metrics from two clusters. One is a Helm release in the Kubernetes namespace "staging", with a
-// group "ci" in two Waystation namespaces. The other runs without the chart. The rules are installed in the Kubernetes namespace
-// "queue".
+// routingTest is a promtool test with metrics from two clusters. The first cluster is a Helm release in the Kubernetes
+// namespace "staging". Two of its Waystation namespaces have a group "ci". The second cluster runs without the chart.
+// The rules are installed in the Kubernetes namespace "queue".
 const routingTest = `
 rule_files: [rules.json]
 tests:

@@ -1,2 +1,2 @@
-// Package alerts evaluates the alert rules as the chart installs them. It has only tests, which need promtool.
+// Package alerts evaluates the alert rules that the chart installs. It has only tests, which need promtool.
 package alerts

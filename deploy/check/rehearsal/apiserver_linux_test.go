@@ -67,8 +67,8 @@ func (a *apiServer) start(dir, commandLine string) {
 	})
 }
 
-// try sends a request to the API server. A path without a leading slash is relative to the release's namespace. Both body arguments
-// may be nil.
+// try sends a request to the API server. A path without a leading slash is relative to the release's namespace. The
+// arguments for the request body and the response body may be nil.
 func (a *apiServer) try(method, path string, in, out any) error {
 	if !strings.HasPrefix(path, "/") {
 		path = "/api/v1/namespaces/" + a.k.set.Namespace + "/" + path

@@ -45,7 +45,7 @@ func newKubelet(k *kubernetes, api *apiServer) *kubelet {
 	return &kubelet{kubernetes: k, api: api, running: map[types.UID]*pod{}, jobKeys: map[string]string{}}
 }
 
-// sync reconciles each pod once. Failed requests, for example for a deleted pod, are ignored until the next call.
+// sync reconciles each pod once. If updating a pod fails, for example because the pod was deleted, sync ignores the error.
 func (k *kubelet) sync() {
 	var list corev1.PodList
 	must(k.t, k.api.try("GET", "pods", nil, &list))

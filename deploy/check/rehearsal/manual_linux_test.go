@@ -27,7 +27,8 @@ shutdown: {drainDelaySeconds: 1}
 backup: {enabled: true, claimName: backups}
 `
 
-// shellFunctions replace `kubectl exec`, which needs a real kubelet, and hide Helm's notes on the chart's links.
+// shellFunctions defines wrappers for the test's scripts. The kubectl wrapper simulates `kubectl exec`, which would need a
+// real kubelet. The helm wrapper hides Helm's messages about symbolic links in the chart.
 const shellFunctions = `set -eo pipefail
 kubectl() { if [ "$1" = exec ]; then sh "latest/$2" "${@:5}"; else command kubectl "$@"; fi; }
 helm() { command helm "$@" 2>&1 | grep -v 'symbolic link'; }

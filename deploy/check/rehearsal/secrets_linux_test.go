@@ -22,7 +22,7 @@ import (
 	"github.com/waystation/waystation/deploy/check"
 )
 
-// The secrets that docs/operate/kubernetes.md names.
+// These secrets have the same names as in docs/operate/kubernetes.md.
 const keysSecret, tlsSecret, monitorSecret = "waystation-keys", "waystation-tls", "waystation-monitor"
 
 // secret is the content of files, by name.

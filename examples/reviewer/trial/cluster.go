@@ -79,7 +79,7 @@ func (c *cluster) stop() {
 	}
 }
 
-// killLeader sends SIGKILL to the leader of repo's partition, and starts it again after the given time.
+// killLeader sends SIGKILL to the leader of repo's partition, and restarts that node after the given time.
 func (c *cluster) killLeader(ctx context.Context, repo string, away time.Duration) error {
 	info, err := c.client.Repository(ctx, repo)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command trial runs the reviewer example on three nodes and six workers, kills a leader, and checks what the
-// provider has seen. Run it in a checkout, because it builds the worker. docs/guides/reviewer.md explains it.
+// Command trial runs the reviewer example on three nodes and six workers, kills a leader, and checks the requests that
+// the provider has received. Run it in a checkout, because it builds the worker. docs/guides/reviewer.md explains it.
 package main
 
 import (

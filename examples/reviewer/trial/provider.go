@@ -122,7 +122,7 @@ func (p *provider) observed() observation {
 	return seen
 }
 
-// within returns the requests in the time window with the given end, and the sum of their tokens.
+// within returns the requests that arrived in a time window, and the sum of their tokens. The window ends at the given time.
 func (o *observation) within(end time.Time, window time.Duration) (requests []request, tokens int) {
 	for _, r := range o.requests {
 		if age := end.Sub(r.at); age >= 0 && age < window {

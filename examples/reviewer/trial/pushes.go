@@ -26,7 +26,7 @@ type branch struct {
 	sequence   uint64 // sequence of the last push's packet
 }
 
-// push sends the pushes at a steady rate, and kills a leader halfway.
+// push sends the pushes at a steady rate, and kills a leader after half of the pushes.
 func (c *cluster) push(ctx context.Context, o options) ([]*branch, error) {
 	branches := make([]*branch, o.branches)
 	for i := range branches {

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// report prints the checks, and returns an error if one has failed.
+// report prints the result of each check, and returns an error if any check has failed.
 func report(ctx context.Context, c *client.Client, o options, seen observation, branches []*branch, lastPush time.Time) (failed error) {
 	check := func(ok bool, format string, args ...any) {
 		mark := "ok    "
@@ -43,7 +43,7 @@ func report(ctx context.Context, c *client.Client, o options, seen observation, 
 	return failed
 }
 
-// lastReview returns the review of the branch's last push, after comparing it with the live output.
+// lastReview returns the review of the branch's last push. It fails if the packet's result differs from its live output.
 func (b *branch) lastReview(ctx context.Context, c *client.Client) (output []byte, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -31,14 +31,14 @@ func AgentCommands() []command.Command {
 	}
 }
 
-// agentInstallation has the paths that belong to one `agent install`.
+// agentInstallation holds the paths that one installation of the agent hook uses.
 type agentInstallation struct {
 	project  string // the project's folder, or "" if the installation covers all of the user's projects
 	settings string
 	outbox   string
 }
 
-// findInstallation returns the installation for the project in dir, or for all projects if user is set.
+// findInstallation returns the installation for the project in dir. With --user, it returns the installation that covers all projects.
 func findInstallation(cmd *command.Invocation, dir string, user bool) (at agentInstallation, err error) {
 	home, err := os.UserHomeDir()
 	switch {
@@ -65,13 +65,13 @@ func userSettings(cmd *command.Invocation, home string) string {
 	return filepath.Join(cmp.Or(cmd.Variable(agenthook.ClaudeHomeVariable), filepath.Join(home, ".claude")), "settings.json")
 }
 
-// installationFlags adds the flags for findInstallation.
+// installationFlags defines --dir and --user, which select an installation.
 func installationFlags(cmd *command.Invocation) (dir *string, user *bool) {
 	return cmd.StringP("dir", "C", ".", "`DIR` of the project, in which you start the agent"),
 		cmd.Bool("user", false, "change your settings for all projects, ~/.claude/settings.json, instead of the project's .claude/settings.local.json")
 }
 
-// existingFolder returns a folder's absolute path, without links.
+// existingFolder returns a folder's absolute path, in which symbolic links are resolved.
 func existingFolder(dir string) (string, error) {
 	dir, err := config.ExpandPath(dir)
 	if err != nil {
@@ -144,7 +144,7 @@ func (at agentInstallation) install(cmd *command.Invocation, o *hookOptions) err
 		at.settings, o.repo, destination, o.outbox, o.describe())
 }
 
-// describe returns a summary, for the user, of the content that the hook does not send.
+// describe returns a text that tells the user which content the hook does not send.
 func (o *hookOptions) describe() string {
 	withheld := "withholds: files with private names such as .env, recognisable credentials"
 	if !o.allowIgnored {
@@ -153,7 +153,7 @@ func (o *hookOptions) describe() string {
 	return withheld + "\n" + linesOf("omits: ", o.omit) + linesOf("allows: ", o.allow)
 }
 
-// omitWord matches an --omit flag as shellLine writes it: in single quotes, or bare.
+// omitWord matches an --omit flag in the output of shellLine. The flag may be in single quotes.
 var omitWord = lazy.Regexp(` (?:'--omit=((?:'\\''|[^'])*)'|--omit=([^ ']+))`)
 
 // omittedBy returns the --omit patterns of an installed hook command. A new installation keeps these patterns, so that
@@ -233,7 +233,7 @@ func (at agentInstallation) uninstall(ctx context.Context, cmd *command.Invocati
 	return cmd.Printf(map[string]any{"settings": at.settings, "changed": changed, "outbox": at.outbox, "packets": kept}, "%s\n", text)
 }
 
-// removeEmptyOutbox deletes an outbox unless it holds packets, and returns their number.
+// removeEmptyOutbox deletes an outbox if it is empty. Otherwise it returns the number of packets in the outbox.
 func removeEmptyOutbox(ctx context.Context, dir string) (uint64, error) {
 	box, packets, err := openToUninstall(dir)
 	if box == nil || packets > 0 {

@@ -26,7 +26,7 @@ import (
 // hookInputTimeout is how long the hook waits for its input.
 const hookInputTimeout = 5 * time.Second
 
-// IsSilentHook reports whether a command line is `agent hook` without a flag that asks for output.
+// IsSilentHook reports whether the arguments run `agent hook` and contain no flag that asks for output.
 func IsSilentHook(args []string) bool {
 	for _, word := range []string{"agent", "hook"} {
 		if _, args = command.SplitCommonFlags(args); len(args) == 0 || args[0] != word {
@@ -132,8 +132,8 @@ func storeHookEvent(ctx context.Context, cmd *command.Invocation, o *hookOptions
 	return packet, storeInOutbox(cmd, o.outbox, outbox.Packet{Packet: packet})
 }
 
-// packetOptions combines the flags with the flags of the other installations that receive the same event, because no
-// installation may send a file that another installation omits.
+// packetOptions returns the options for building the packet. Several installations may receive the same event. The options
+// include the --omit patterns of the other installations, so that this installation does not send a file that they omit.
 func (o *hookOptions) packetOptions(cmd *command.Invocation) agenthook.Options {
 	started := cmd.Variable(agenthook.ClaudeProjectVariable)
 	options := agenthook.Options{

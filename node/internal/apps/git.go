@@ -33,7 +33,7 @@ func gitDirFlag(cmd *command.Invocation) *string {
 	return cmd.StringP("directory", "C", ".", "`DIR` of the working copy or bare repository")
 }
 
-// openGit returns the repository in dir and its settings. Without an installation it returns the defaults and gitsend.ErrNotInstalled.
+// openGit returns the repository in dir and its settings. If the hooks are not installed, it returns default settings and gitsend.ErrNotInstalled.
 func openGit(ctx context.Context, cmd *command.Invocation, dir string) (*gitsend.Repository, gitsend.Settings, error) {
 	if dir == "" {
 		return nil, gitsend.Settings{}, command.Usagef("%s: --directory has no value: give one, or leave it out", cmd.Name())
@@ -144,8 +144,8 @@ func installGit(ctx context.Context, cmd *command.Invocation, repo *gitsend.Repo
 	return report, destination, err
 }
 
-// switchOutbox prepares a change of --outbox. An existing outbox keeps its destination, because others may use it. A new outbox
-// inherits the old outbox's destination. The old outbox must be empty, because new packets could overtake the waiting packets.
+// switchOutbox prepares a change of --outbox. An existing outbox keeps its destination, because other senders may use it. A new
+// outbox inherits the old outbox's destination. The old outbox must be empty, because new packets could overtake the waiting packets.
 func switchOutbox(cmd *command.Invocation, from, to string) error {
 	if _, err := outbox.Open(to); err == nil {
 		if _, err := outboxOfSender(cmd, to); err != nil {

@@ -119,7 +119,7 @@ func runGitBackfill(ctx context.Context, cmd *command.Invocation) error {
 	})
 }
 
-// sendFromGit calls the given function to fill the outbox, and waits for the receipts. subject describes the packets in messages.
+// sendFromGit calls the given function to fill the outbox, and waits for the receipts. Messages use the string to describe the packets.
 func sendFromGit(ctx context.Context, cmd *command.Invocation, subject string, defaultTimeout time.Duration, store func(ctx context.Context, s *gitSender, makeRoom func() error) error) error {
 	dir := gitDirFlag(cmd)
 	timeout := cmd.Duration("timeout", defaultTimeout, "give up when the outbox is not emptied within `DURATION`; 0 waits without a limit")

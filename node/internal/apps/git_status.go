@@ -120,7 +120,7 @@ func printUnsent(w io.Writer, g gitSource) {
 	})
 }
 
-// registerAtOutbox lets gitSourcesOf find a repository whose outbox is not in its default place.
+// registerAtOutbox records the repository in its outbox, so that gitSourcesOf finds it even if the outbox is not in the default folder.
 func registerAtOutbox(repo *gitsend.Repository, s *gitsend.Settings) error {
 	if s.Outbox == "" {
 		return nil
@@ -186,7 +186,7 @@ func isSameFolder(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
-// missedUpdates fails if a repository has updates that were not sent. The problems of the other repositories are warnings.
+// missedUpdates fails if a repository has unsent updates. If a repository has only other problems, they are printed as warnings.
 func missedUpdates(cmd *command.Invocation, sources []gitSource) error {
 	var failures []string
 	for _, g := range sources {

@@ -29,8 +29,8 @@ func OutboxCommands() []command.Command {
 	}
 }
 
-// eachOutbox runs a function concurrently on each outbox that the operands name, or by default on all of this user's
-// outboxes. The errors are in the order of the folders.
+// eachOutbox runs a function concurrently on each outbox that is named on the command line. If none is named, it uses
+// all of this user's outboxes. The errors are in the order of the folders.
 func eachOutbox(cmd *command.Invocation, do func(o *outbox.Outbox) error) error {
 	results := parallel.Each(outboxDirs(cmd), func(dir string) error {
 		o, err := openNamedOutbox(cmd, dir, cmd.NArg() == 1)
@@ -49,7 +49,7 @@ func outboxDirs(cmd *command.Invocation) []string {
 	return outbox.Known()
 }
 
-// openNamedOutbox opens an outbox named on the command line. Set alone if the command opens no other outbox: root may then switch to the owner.
+// openNamedOutbox opens an outbox that the user has named. Pass true if the command opens no other outbox, so that root may switch to the owner.
 func openNamedOutbox(cmd *command.Invocation, dir string, alone bool) (*outbox.Outbox, error) {
 	path, err := expandOutboxPath(dir)
 	if err == nil && alone {
@@ -210,7 +210,7 @@ func runOutboxDrop(_ context.Context, cmd *command.Invocation) error {
 	return changeSetAside(cmd, "dropped", (*outbox.Outbox).Drop)
 }
 
-// changeSetAside runs an action on the packets that the operands name. The done argument is the verb for the output, in the past tense.
+// changeSetAside runs an action on the packets that the user has named. The string argument is a past-tense verb for the output.
 func changeSetAside(cmd *command.Invocation, done string, change func(*outbox.Outbox, []int64) (int, error)) error {
 	all := cmd.Bool("all", false, "take all packets that were set aside")
 	if err := cmd.ParseFlags("DIR (NUMBER…|--all) [flags]"); err != nil {

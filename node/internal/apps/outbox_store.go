@@ -15,8 +15,8 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// recordOutbox creates an outbox for a hook, or changes its destination as `outbox set` does. It returns the absolute
-// path, and the destination in words.
+// recordOutbox creates an outbox for a hook, or changes its destination as `outbox set` does. It returns the outbox's
+// absolute path and a description of the destination.
 func recordOutbox(cmd *command.Invocation, dir string) (abs, destination string, err error) {
 	named, err := destinationChanges(cmd, dir)
 	if err != nil {
@@ -149,7 +149,7 @@ func startSending(cmd *command.Invocation, o *outbox.Outbox) {
 	}
 }
 
-// concernsOnlyTheCaller reports whether the sending process must not inherit a variable, given as NAME=value.
+// concernsOnlyTheCaller reports whether an environment variable must be hidden from the sending process. The argument has the form NAME=value.
 func concernsOnlyTheCaller(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
 	return strings.HasPrefix(name, "GIT_") || command.IsSecretVariable(entry) || name == config.AddrVariable || name == config.NamespaceVariable

@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// agentProject returns a working copy with one commit, after it has run a script there.
+// agentProject creates a working copy that has one commit, runs a script in it, and returns its path.
 func agentProject(t *testing.T, script string) string {
 	t.Helper()
 	cmd := exec.Command("/bin/sh", "-ec", "git init -q; git -c user.name=Ada -c user.email=ada@example.com commit -q --allow-empty -m first; "+script)
@@ -30,7 +30,7 @@ type hookPacket struct {
 	Content  string
 }
 
-// hook runs the installed command for an agent that was started in dir. No argument may have a space.
+// hook runs the installed command for an agent that was started in dir. The command's arguments must not contain spaces.
 func (a installedAgent) hook(t *testing.T, dir, event string) (p hookPacket) {
 	t.Helper()
 	_, line, _ := strings.Cut(strings.ReplaceAll(a.Command, "'", ""), " agent hook ")

@@ -80,7 +80,7 @@ func explainFaults(err error) error {
 	return err
 }
 
-// applyConn adapts the errors of a node's calls to package apply.
+// applyConn is a connection that converts a node's errors to the form that package apply expects.
 type applyConn struct{ *command.Conn }
 
 func (c applyConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {

@@ -93,7 +93,7 @@ func runCall(ctx context.Context, cmd *command.Invocation) error {
 	return f.showResult(x)
 }
 
-// outcomeOf converts an error that only reports the packet's state into a result.
+// outcomeOf returns a result instead of an error if the error only says that the packet is dead, cancelled or superseded.
 func outcomeOf(x *client.PacketResult, err error) (*client.PacketResult, error) {
 	if dead, ok := errors.AsType[*client.DeadError](err); ok {
 		return &dead.PacketResult, nil

@@ -82,7 +82,7 @@ func ageFlags(fs *pflag.FlagSet) (age func() (since, until *timestamppb.Timestam
 	}
 }
 
-// timeFlag parses a flag with a timestamp, if the flag was given. ageFlag names the alternative flag, which must not be given too.
+// timeFlag parses a timestamp flag if it was given. ageFlag is the name of an alternative flag. The user must not give both flags.
 func timeFlag(fs *pflag.FlagSet, name, ageFlag string, at **timestamppb.Timestamp) error {
 	if !fs.Changed(name) {
 		return nil
@@ -115,7 +115,7 @@ func lettersFlag(fs *pflag.FlagSet) (parse func() ([]*waystationv1.DeadLetterRef
 	}
 }
 
-// orOlderNode replaces the error with a clearer one if the node refused the request because it is too old for the request's filters.
+// orOlderNode returns a clearer error if the node is too old to support the request's filters. It returns other errors unchanged.
 func orOlderNode(req deadRequest, err error) error {
 	reason := strings.TrimPrefix(req.GetReason(), wire.NewFilterMark)
 	known := reason == "" || slices.Contains(strings.Fields(strings.NewReplacer(",", "", " or", "").Replace(deadReasons)), reason)

@@ -111,7 +111,7 @@ func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 	if _, corrupt := errors.AsType[base64.CorruptInputError](err); corrupt {
 		return client.Packet{}, errors.New("content is not valid base64; text goes into the field text")
 	}
-	if _, mistyped := errors.AsType[*json.UnmarshalTypeError](err); mistyped { // the message keeps the type names of the released versions
+	if _, mistyped := errors.AsType[*json.UnmarshalTypeError](err); mistyped { // rename the types, so that the message is the same as in earlier releases
 		err = errors.New(strings.NewReplacer(
 			"deadfile.Line", "cli.deadLetterLine", "field Line.", "field deadLetterLine.", "deadfile.Failure", "cli.failureLine", "field Failure.", "field failureLine.",
 		).Replace(err.Error()))

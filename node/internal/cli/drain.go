@@ -112,7 +112,7 @@ func (d *drainWatcher) follow(ctx context.Context) error {
 }
 
 // followCluster polls the cluster's state until the callback returns true or fails. If the time limit expires first,
-// followCluster returns the last state. With a limit of 0 it polls once, and returns nil.
+// followCluster returns the last state. If the limit is 0, it polls once, and returns nil.
 func followCluster(ctx context.Context, cmd *command.Invocation, node waystationv1.WaystationClient, wait time.Duration,
 	done func(*waystationv1.DescribeClusterResponse) (bool, error),
 ) (unfinished *waystationv1.DescribeClusterResponse, err error) {

@@ -100,8 +100,8 @@ func describeFlag(f *pflag.Flag) string {
 	return strings.TrimSpace(fmt.Sprintf("%s %s %s", name, f.Value.Type(), f.DefValue))
 }
 
-// Scripts written against an earlier docs/reference/commands.md keep working: each command and flag of that
-// page exists, with the same short flag, type and default.
+// Every command and flag in an earlier version of docs/reference/commands.md must still exist, so that old scripts keep
+// working. Each flag must keep its short form, type and default.
 func TestReleasedFlagsStillExist(t *testing.T) {
 	released, err := os.ReadFile("testdata/released_flags.txt")
 	if err != nil {

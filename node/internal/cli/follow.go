@@ -25,7 +25,7 @@ type follower struct {
 	shown   []byte // the output printed for the latest attempt; the node limits its size
 }
 
-// outputLine is a line of --follow with --output json. The last line is the result, as without --follow.
+// outputLine is one line of the JSON output of --follow. The last line is the result instead, in the same format as without --follow.
 type outputLine struct {
 	Event   string `json:"event"` // attempt, output or truncated
 	Attempt uint32 `json:"attempt"`

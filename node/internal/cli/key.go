@@ -43,7 +43,7 @@ func newKeyFlags(cmd *command.Invocation) keyFlags {
 	return keyFlags{cmd, cmd.Bool("cluster", false, "use the keys of the whole cluster instead of a namespace's; they may have admin, monitor or read")}
 }
 
-// parseKeyArgs parses the arguments of a `key` subcommand. The argument says whether the subcommand takes a key's name.
+// parseKeyArgs parses the arguments of a `key` subcommand. Pass true if the subcommand takes a key's name.
 func (f keyFlags) parseKeyArgs(named bool) (err error) {
 	if named {
 		err = f.ParseOperands("NAME [flags]", 1, "want the name of one key")
@@ -56,7 +56,7 @@ func (f keyFlags) parseKeyArgs(named bool) (err error) {
 	return err
 }
 
-// expiresFlag defines --expires. The returned function sets *into, if the flag was given.
+// expiresFlag defines --expires. If the flag was given, the returned function stores its value through the pointer.
 func (f keyFlags) expiresFlag(into **durationpb.Duration, otherwise string) (read func() error) {
 	value := &textFlag{kind: "duration"}
 	f.Var(value, "expires", "make the key expire `DURATION` from now, or never (default: "+otherwise+")")
@@ -73,7 +73,7 @@ func (f keyFlags) expiresFlag(into **durationpb.Duration, otherwise string) (rea
 	}
 }
 
-// secretFileFlag defines --secret-file. The returned function sets *into to the secret, if the flag was given.
+// secretFileFlag defines --secret-file. If the flag was given, the returned function stores the secret through the pointer.
 func (f keyFlags) secretFileFlag(into *string) (read func() error) {
 	path := f.String("secret-file", "", "`FILE` with the secret that a webhook's provider has chosen (default: print a new one)")
 	return func() error {

@@ -14,8 +14,8 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// limitFlags defines the flags for the limits of a key or a namespace. The returned function sets *into, if
-// any of them was given.
+// limitFlags defines the flags for the limits of a key or a namespace. If any of these flags was given, the returned
+// function stores the limits through the pointer.
 func limitFlags(fs *pflag.FlagSet, into **waystationv1.Limits, except ...string) (read func() error) {
 	given := &waystationv1.Limits{}
 	readGiven := settingFlags(fs, given, except...)

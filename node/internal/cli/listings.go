@@ -44,7 +44,7 @@ func printGroups(w io.Writer, resp *waystationv1.ListGroupsResponse, now time.Ti
 	}
 }
 
-// lowerBound formats a figure for a table. A partial figure is only a lower bound, so a partial zero or dash means unknown.
+// lowerBound formats a number for a table. If the count is incomplete, "+" is appended, and a zero or a dash is replaced by "?".
 func lowerBound(figure any, partial bool) string {
 	switch text := fmt.Sprint(figure); {
 	case !partial:
@@ -72,7 +72,7 @@ func groupState(g *waystationv1.Group) string {
 		state += ",limited_by=" + command.Printable(by)
 	}
 	if c.GetHeldUntil() != nil {
-		state += ",held_until=" + c.GetHeldUntil().AsTime().Local().Format(time.RFC3339) // RFC 3339 has no spaces, which would split the column
+		state += ",held_until=" + c.GetHeldUntil().AsTime().Local().Format(time.RFC3339) // use RFC 3339, because a space would split the column
 	}
 	if c.GetDebounced() > 0 {
 		state += fmt.Sprintf(",debounced=%d", c.GetDebounced())

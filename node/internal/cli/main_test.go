@@ -105,7 +105,7 @@ func testConfig(t *testing.T) config.Config {
 	return cfg
 }
 
-// quickConfig is testConfig with a back-off much shorter than the idle time of --exit-when-empty.
+// quickConfig is like testConfig, but its back-off is much shorter than the time that --exit-when-empty waits before exiting.
 func quickConfig(t *testing.T) config.Config {
 	cfg := testConfig(t)
 	cfg.Seed.BackoffBase, cfg.Seed.BackoffMax = 50*time.Millisecond, 50*time.Millisecond
@@ -218,7 +218,7 @@ func cliEnv(t *testing.T, stdin string, env map[string]string, args ...string) c
 	return commandResult{code, out.String(), errs.String()}
 }
 
-// variables returns a command's environment: env, and the address of the test's node.
+// variables returns a command's environment, which contains the given variables and the address of the test's node.
 func variables(t *testing.T, env map[string]string) func(string) (string, bool) {
 	return func(name string) (string, bool) {
 		value, ok := env[name]

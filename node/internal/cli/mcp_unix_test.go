@@ -22,7 +22,7 @@ import (
 // returns false once any test has caught SIGHUP, even though child processes still ignore the signal.
 var underNohup = signal.Ignored(syscall.SIGHUP)
 
-// mcpProcess is `waystation mcp` with its client.
+// mcpProcess holds a running `waystation mcp` process and the client that is connected to it.
 type mcpProcess struct {
 	*mcp.ClientSession
 	cmd   *exec.Cmd

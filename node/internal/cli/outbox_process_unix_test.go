@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/outbox"
 )
 
-// outboxProcess prepares the test binary to run a command line, with a home of its own.
+// outboxProcess returns a command that runs the test binary as waystation. The process uses the given home folder.
 func outboxProcess(home, stdin string, args ...string) *exec.Cmd {
 	cmd := exec.Command(testkit.Must(os.Executable()))
 	cmd.Env = append(os.Environ(), childCommand+"="+strings.Join(args, "\n"), "HOME="+home, "XDG_CACHE_HOME="+home)

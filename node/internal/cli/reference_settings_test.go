@@ -22,7 +22,7 @@ This page is generated from the option 'setting' in ['waystation.proto'](../../m
 The defaults are those of a node that runs without flags. [Commands](commands.md) lists the flags of a node.
 `
 
-// docs/reference/settings.md matches waystation.proto, and a node's defaults.
+// docs/reference/settings.md must match waystation.proto and the default settings of a node.
 func TestReferenceOfSettings(t *testing.T) {
 	t.Parallel()
 	e, _ := serve(t, testConfig(t))

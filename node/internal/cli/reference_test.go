@@ -67,7 +67,7 @@ An ` + "`ADDR`" + ` is a host and a port: 127.0.0.1:7400.
 	return strings.TrimSpace(b.String()) + "\n"
 }
 
-// docs/reference/commands.md matches the program.
+// docs/reference/commands.md must match the program's help texts.
 func TestReference(t *testing.T) { checkPage(t, "commands.md", reference(t)) }
 
 func checkPage(t *testing.T, name, want string) {

@@ -13,8 +13,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 )
 
-// TestScripts runs the cases in testdata/script against a fakenode.Node. A case's input is a command line, followed by the node's
-// responses. Its output lists the requests (>), standard output, standard error (!) and the exit code. The argument "json"
+// TestScripts runs the cases in testdata/script against a fakenode.Node. A case's input is a command line, followed by the node's responses.
+// A case's output lists the requests (marked with >), standard output, standard error (marked with !) and the exit code. The argument "json"
 // repeats the command with --output json. The argument "faults" repeats the command once for each call, and makes that call fail.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/script", func(t *testing.T, file string) {

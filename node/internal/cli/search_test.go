@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// wantOutput runs a command, and checks its exit code and that a regular expression matches what it prints.
+// wantOutput runs a command. It checks the exit code, and checks that the output matches a regular expression.
 func wantOutput(t *testing.T, command string, code int, pattern string) []string {
 	t.Helper()
 	r := cli(t, "", strings.Fields(command)...)

@@ -176,7 +176,7 @@ func (o *sendOptions) packet(fs *pflag.FlagSet) (client.Packet, error) {
 	return p, nil
 }
 
-// indexFold returns the index of name among names, ignoring case, or -1.
+// indexFold returns the index of a name in the list, or -1 if the name is missing. The comparison ignores case.
 func indexFold(name string, names []string) int {
 	return slices.IndexFunc(names, func(known string) bool { return strings.EqualFold(known, name) })
 }

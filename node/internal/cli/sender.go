@@ -23,8 +23,7 @@ const maxUnacknowledged = 64
 // sender sends packets in order and prints their receipts.
 type sender struct {
 	client *client.Client
-	// timeout limits the wait for the next receipt, so a long transfer that makes progress is never
-	// cut off. 0 is no limit.
+	// timeout limits the wait for the next receipt, so a long transfer that makes progress is never cut off. A value of 0 means no limit.
 	timeout time.Duration
 	output  string
 	out     io.Writer

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// wordCluster is a flag value that clears a setting, like 0. It is accepted by every setting that has its own keyword for clearing.
+// wordCluster is a flag value that clears a setting, as 0 does. If a setting has its own keyword for clearing, it accepts wordCluster too.
 const wordCluster = "cluster"
 
 // textFlag stores a flag's value unparsed, because the value may be a keyword instead of a value of the flag's type.
@@ -80,7 +80,7 @@ func defineSettingFlag(fs *pflag.FlagSet, s setting.Setting) {
 	}
 }
 
-// readSettingFlag copies a flag into m. The error begins with the flag's value.
+// readSettingFlag copies a flag's value into m. If the value is invalid, the error message begins with that value.
 func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Message) error {
 	value := fs.Lookup(s.FlagName()).Value
 	if list, ok := value.(pflag.SliceValue); ok {

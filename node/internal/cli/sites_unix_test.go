@@ -16,7 +16,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// route is a proxy to a node that adds latency. When it is cut, traffic stops without a connection error.
+// route is a proxy that adds latency to a node's connections. When the test cuts the route, traffic stops without a connection error.
 type route struct {
 	addr  string
 	delay time.Duration

@@ -43,7 +43,7 @@ func printSlowPackets(w io.Writer, r *waystationv1.ListSlowPacketsResponse, now 
 	}
 }
 
-// stageText formats milliseconds, with a decimal for short times.
+// stageText formats a duration that is given in milliseconds. Short durations get one decimal place.
 func stageText(ms float64) string {
 	if ms < 100 {
 		return fmt.Sprintf("%.1fms", ms)

@@ -36,8 +36,8 @@ func (t *tailer) print(ctx context.Context, w io.Writer, page *waystationv1.Read
 	return nil
 }
 
-// format returns the output line for a packet, followed by the content with --full. The kind is the last column,
-// because existing scripts may rely on the positions of the other columns.
+// format returns the output line for a packet. If --full was given, the content follows that line. The kind is the last
+// column, because existing scripts may rely on the positions of the other columns.
 func (t *tailer) format(stored *waystationv1.StoredPacket, groups func() []*waystationv1.Group) string {
 	p := stored.GetPacket()
 	text := fmt.Sprintf("%d\t%s\t%s\t%s\t%d\t%s", stored.GetSequence(), stored.GetAcceptedAt().AsTime().Local().Format(time.DateTime),
@@ -57,8 +57,7 @@ func (t *tailer) format(stored *waystationv1.StoredPacket, groups func() []*ways
 	return text + "\n"
 }
 
-// fullContent returns the decompressed content with its line breaks and tabs, and no other control
-// characters.
+// fullContent returns the decompressed content in printable form. Line breaks and tabs are the only control characters that it keeps.
 func fullContent(p *waystationv1.CodePacket) string {
 	content, err := client.Decode(p.GetContent(), client.ContentEncoding(p.GetContentEncoding()))
 	if err != nil {

@@ -32,8 +32,8 @@ func usage() string {
 	return b.String()
 }
 
-// usageLine returns the command's line in the usage text, or two lines if its arguments are long. A command with
-// subcommands lists their names.
+// usageLine returns the command's line in the usage text, or two lines if its arguments are long. If the command has
+// subcommands, the line lists their names.
 func usageLine(c command.Command) string {
 	const width = 28
 	args := c.Args

@@ -17,7 +17,7 @@ func expectLine(t *testing.T, code int, text, line string) {
 	}
 }
 
-// awaitLine repeats a command line until its output has the text.
+// awaitLine repeats a command line until its output contains the given text.
 func awaitLine(t *testing.T, text, line string) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {

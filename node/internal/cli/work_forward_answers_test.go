@@ -28,7 +28,7 @@ func TestAModelsAnswerIsWholeOrDead(t *testing.T) {
 		{500, 1, "--forward", ""},
 		{6000, 1, "--forward", ""},
 		{6000, 1, "--stream-output --forward", ""},
-		{4500, 1, viaFallback, ""}, // this answer fits into a result only without the fallback's JSON wrapper
+		{4500, 1, viaFallback, ""}, // this answer fits into a result only if the fallback's JSON wrapper is not added
 		{500, 1, "--max-result 65536 --forward", "probably truncated"},
 		{20, 60_000, "--forward", "shorter answer"},
 		{20, 60_000, viaFallback, "shorter answer"},

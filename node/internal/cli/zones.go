@@ -32,7 +32,7 @@ func zoneSurvivalText(r *waystationv1.DescribeClusterResponse) string {
 	return command.Printable(r.GetZoneSurvival().GetReason())
 }
 
-// describeWholeCluster describes the cluster. It fails for a namespace's key, because such a key sees neither versions nor zones.
+// describeWholeCluster describes the cluster. It fails if the key is limited to a namespace, because such a key sees neither versions nor zones.
 func describeWholeCluster(ctx context.Context, cmd *command.Invocation) (*waystationv1.DescribeClusterResponse, error) {
 	resp, err := cmd.Node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	if nodes := resp.GetNodes(); len(nodes) > 0 && nodes[0].GetVersion() == "" {

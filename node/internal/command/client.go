@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// ProbeTimeout is how long a node may take to accept a connection and answer. Once one node has
-	// answered, the others on this machine get only probeGrace.
+	// ProbeTimeout is how long a node may take to accept a connection and answer. Once one node has answered, the other
+	// nodes on this machine must answer within probeGrace.
 	ProbeTimeout = 5 * time.Second
 	probeGrace   = time.Second
-	// CallTimeout limits one call.
+	// CallTimeout is the default time limit for one call to a node.
 	CallTimeout = 15 * time.Second
 )
 

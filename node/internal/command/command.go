@@ -28,11 +28,11 @@ type Command struct {
 	Family  string // the name of the parent command, if this is a subcommand
 	Run     func(ctx context.Context, cmd *Invocation) error
 	Subs    []Command // subcommands; set instead of Run
-	Implied bool      // the first subcommand runs if the arguments name none
+	Implied bool      // if true, the first subcommand runs when the user gives no subcommand
 }
 
-// Execute runs the command, or the subcommand that the arguments select. The common parameter holds the flags that came
-// before the command's name.
+// Execute runs the command, or the subcommand that the arguments select. The parameter `common` holds the flags that
+// came before the command's name.
 func (c Command) Execute(ctx context.Context, s Streams, common, args []string) error {
 	if c.Subs == nil {
 		return c.Start(ctx, s, slices.Concat(common, args))
@@ -61,7 +61,7 @@ func (c Command) Execute(ctx context.Context, s Streams, common, args []string) 
 	return Usagef("%s: unknown command %q: want one of: %s", c.Name, args[0], strings.Join(names, ", "))
 }
 
-// Start runs a command that has no subcommands, in the namespace that args or the environment name.
+// Start runs a command that has no subcommands. It takes the namespace from the arguments or from the environment.
 func (c Command) Start(ctx context.Context, s Streams, args []string) error {
 	if c.Hook {
 		return c.Run(ctx, NewInvocation(&c, s, args))
@@ -108,7 +108,7 @@ func (s Streams) Variable(name string) string {
 	return ""
 }
 
-// StopSignals returns the signals that stop a command that should exit when its terminal closes.
+// StopSignals returns the signals on which a command should exit. Use it for commands that must also exit when their terminal closes.
 func (s Streams) StopSignals() []os.Signal {
 	if s.nohup {
 		return []os.Signal{os.Interrupt, syscall.SIGTERM}
@@ -131,8 +131,8 @@ func MisspeltVariables(s Streams, variables ...string) []config.Typo {
 	return config.Misspelt(s.Environ(), variables)
 }
 
-// UntilFirstSignal returns a context that SIGINT or SIGTERM cancels. Default signal handling is restored before the
-// context is canceled, so a second signal always ends the process at once.
+// UntilFirstSignal returns a context that is canceled by SIGINT or SIGTERM. Default signal handling is restored before
+// the context is canceled, so a second signal always ends the process at once.
 func UntilFirstSignal(parent context.Context) (context.Context, context.CancelFunc) {
 	signalled, restore := signal.NotifyContext(parent, os.Interrupt, syscall.SIGTERM)
 	ctx, cancel := context.WithCancel(parent)
@@ -144,7 +144,7 @@ func UntilFirstSignal(parent context.Context) (context.Context, context.CancelFu
 	return ctx, stop
 }
 
-// InBackground runs task in a goroutine. stop ends the task's context, and waits for the task.
+// InBackground runs the task in a goroutine. The returned function cancels the task's context, and waits until the task returns.
 func InBackground(ctx context.Context, task func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

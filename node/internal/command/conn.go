@@ -34,14 +34,14 @@ type Conn struct {
 	shared  bool // SharedClient was called, so calls may be concurrent
 
 	turn    *semaphore.Weighted         // a lock that guards the fields below during concurrent calls
-	err     error                       // the error of chooseNode
+	err     error                       // the error that chooseNode returned
 	nodes   *nearby.Monitor             // the health monitor; nil unless the watched field is true
 	Addr    string                      // the node that receives new calls
 	conns   map[string]*grpc.ClientConn // open connections by address; old ones stay open because calls may still use them
 	reached bool                        // a node has answered at least once since monitoring began
 }
 
-// NewConn returns a connection to the nodes that find returns. The caller closes it.
+// NewConn returns a connection that calls the given function to discover nodes. The caller must close the connection.
 func NewConn(find func(context.Context) ([]string, error), options ...grpc.DialOption) *Conn {
 	n := &Conn{find: find, options: options, turn: semaphore.NewWeighted(1), conns: map[string]*grpc.ClientConn{}}
 	n.WaystationClient = waystationv1.NewWaystationClient(n)
@@ -75,7 +75,7 @@ func (n *Conn) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 	return n.conns[n.Addr], nil
 }
 
-// chooseNode waits until a node answers, because a hung node accepts connections too.
+// chooseNode waits until a node answers. An accepted connection is not enough, because a hung node accepts connections too.
 func (n *Conn) chooseNode(ctx context.Context) error {
 	found, err := n.find(ctx)
 	if err != nil {
@@ -112,7 +112,7 @@ func (n *Conn) connectFastest(ctx context.Context, found []string) (err error) {
 	return nil
 }
 
-// DialGRPC returns a connection with the credentials and the namespace of ctx. nodes may be nil.
+// DialGRPC returns a connection that uses the credentials and the namespace from ctx. The monitor may be nil.
 func DialGRPC(ctx context.Context, addr string, nodes *nearby.Monitor, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if nodes != nil {
 		more = append(more, nodes.DialOptions(addr)...)
@@ -163,7 +163,7 @@ type timeLimit struct {
 // Within returns the option that replaces a call's time limit.
 func Within(limit time.Duration) grpc.CallOption { return timeLimit{limit: limit} }
 
-// attempt makes one call, and returns the raw gRPC error. silent is true if the call exceeded the default CallTimeout.
+// attempt makes one call, and returns the raw gRPC error. The first result is true if the call exceeded the default CallTimeout.
 func attempt(ctx context.Context, conn *grpc.ClientConn, method string, req, resp any, opts []grpc.CallOption) (silent bool, err error) {
 	limit := CallTimeout
 	for _, o := range opts {

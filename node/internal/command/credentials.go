@@ -30,7 +30,7 @@ type Credentials struct {
 
 type credentialsKey struct{}
 
-// WithCredentials returns a context whose connections use the credentials in the flags with this prefix.
+// WithCredentials returns a context that carries the credentials for new connections. They are read from the flags that have the given prefix.
 func WithCredentials(ctx context.Context, args []string, prefix string) context.Context {
 	return context.WithValue(ctx, credentialsKey{}, &Credentials{args: args, prefix: prefix})
 }
@@ -60,7 +60,7 @@ func (c *Credentials) variable(name string) string {
 	return name
 }
 
-// Path returns the file path from a flag or, without the flag, from an environment variable. It also returns the name of the flag or variable.
+// Path reads a file path from a flag. If the flag was not given, it reads an environment variable. It also returns the name of the flag or variable.
 func (c *Credentials) Path(s Streams, flag, variable string) (path, source string, err error) {
 	source = "--" + c.prefix + flag
 	path, given := LastFlagValue(c.args, source)
@@ -83,7 +83,7 @@ func (c *Credentials) Path(s Streams, flag, variable string) (path, source strin
 	return path, source, nil
 }
 
-// Load reads the key and the TLS files. https is set if an address begins with https://.
+// Load reads the key and the TLS files. The caller must pass true if an address begins with https://.
 func (c *Credentials) Load(s Streams, https bool) error {
 	if c.loaded {
 		return nil
@@ -146,7 +146,7 @@ func (c *Credentials) loadTLS(s Streams, https bool) error {
 	return nil
 }
 
-// TLSSwitch returns the value of --tls or, without the flag, of the corresponding environment variable.
+// TLSSwitch returns the value of --tls. If the flag was not given, it returns the value of the corresponding environment variable.
 func (c *Credentials) TLSSwitch(s Streams) (on, given bool, err error) {
 	source := c.variable(config.TLSVariable)
 	text := s.Variable(source)
@@ -227,7 +227,7 @@ func (c *Credentials) explainTLS(text string) string {
 	return credential.ExplainTLS(text, credential.Remedies{CA: "--" + c.prefix + "tls-ca", Plain: "--" + c.prefix + "tls=false"})
 }
 
-// IsSecretVariable reports whether an entry of the environment, as NAME=value, gives access to a cluster.
+// IsSecretVariable reports whether an environment variable gives access to a cluster. The argument has the form NAME=value.
 func IsSecretVariable(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
 	secrets := []string{config.KeyVariable, config.KeyFileVariable, config.TLSClientCertVariable, config.TLSClientKeyVariable}

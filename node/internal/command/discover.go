@@ -22,7 +22,7 @@ func FindNodes(ctx context.Context, s Streams, addr string) ([]string, error) {
 	return probeNodes(ctx, addr)
 }
 
-// AddrOrVariable returns addr, or else the value of WAYSTATION_ADDR.
+// AddrOrVariable returns addr if it is not empty. Otherwise it returns the value of WAYSTATION_ADDR.
 func AddrOrVariable(s Streams, addr string) string {
 	if addr = cmp.Or(addr, s.Variable(config.AddrVariable)); addr == "" {
 		for _, typo := range MisspeltVariables(s, config.AddrVariable) {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// UsageError is a mistake in the command line. It leads to exitUsage.
+// UsageError is a mistake in the command line. The program then exits with the code exitUsage.
 type UsageError struct {
 	message string
 	byNode  bool // a node has refused an argument
@@ -23,7 +23,7 @@ func Usagef(format string, args ...any) error {
 	return &UsageError{message: fmt.Sprintf(format, args...)}
 }
 
-// UnreachableError reports that no node answered. It leads to exitUnreachable.
+// UnreachableError reports that no node answered. The program then exits with the code exitUnreachable.
 type UnreachableError struct{ Message string }
 
 func (e *UnreachableError) Error() string { return e.Message }
@@ -59,8 +59,8 @@ func (e *HintedError) Error() string { return e.Text }
 
 func (e *HintedError) Unwrap() error { return e.Cause }
 
-// AsFailure turns a node's refusal of an argument from a UsageError into a plain error. Use it where a node may refuse
-// an argument although the command line is correct.
+// AsFailure converts a UsageError to a plain error if it came from a node. Use it where a node may refuse an argument
+// although the command line is correct.
 func AsFailure(err error) error {
 	if usage, ok := errors.AsType[*UsageError](err); ok && usage.byNode {
 		return errors.New(usage.message)

@@ -18,7 +18,7 @@ import (
 const (
 	// reconnectInterval is how often the nodes are tried while none answers.
 	reconnectInterval = 500 * time.Millisecond
-	// renewTimeout is shorter than CallTimeout, so that a lease can still be renewed at another node if one hangs.
+	// renewTimeout is shorter than CallTimeout, so that a lease can still be renewed at another node if the current node hangs.
 	renewTimeout = 4 * time.Second
 )
 
@@ -39,7 +39,7 @@ func (invoker) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Call
 // the call is retried on another node, or on the same node once it is back. cmd.Node always uses the same node as this client.
 //
 // Nothing is retried until a node has answered once. If the nodes themselves answer that they are unavailable, for
-// example without a leader, the retries end after maxUnavailable, unless that is 0.
+// example because they have no leader, the retries end after maxUnavailable. A value of 0 means no limit.
 func (cmd *Invocation) WithFailover(ctx context.Context, maxUnavailable time.Duration) waystationv1.WaystationClient {
 	n := cmd.Node
 	n.Close() // reconnect, because an existing connection has no monitor
@@ -76,7 +76,7 @@ func isOutage(err error) bool {
 	return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
 }
 
-// Reconnect blocks until it has connected to a node, preferably a different one, or until ctx ends. It requires WithFailover.
+// Reconnect blocks until it has connected to a node, preferably a different one, or until ctx ends. Call WithFailover first.
 func (cmd *Invocation) Reconnect(ctx context.Context, why error) {
 	n := cmd.Node
 	if !cmd.outageReported {

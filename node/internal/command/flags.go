@@ -60,7 +60,7 @@ func parseFlags(fs *pflag.FlagSet, args []string, usageLine string) error {
 	return nil
 }
 
-// HelpRequest is the error with which a command ends when it is given --help. Main prints it.
+// HelpRequest is the error that a command returns if --help was given. cli.Main then prints the help text.
 type HelpRequest struct {
 	UsageLine string
 	Flags     *pflag.FlagSet
@@ -70,7 +70,7 @@ func (h *HelpRequest) Error() string {
 	return fmt.Sprintf("Usage: waystation %s\n\n%s", h.UsageLine, h.Flags.FlagUsagesWrapped(100))
 }
 
-// SplitCommonFlags splits leading flags for the address, the namespace, credentials and the output from the remaining arguments.
+// SplitCommonFlags separates the leading common flags from the other arguments. Common flags set the address, namespace, credentials and output.
 func SplitCommonFlags(args []string) (flags, rest []string) {
 	common := []string{"--addr", "--namespace", "--output", "--tls", "--key-file", "--tls-ca", "--tls-client-cert", "--tls-client-key"}
 	for rest = args; len(rest) > 0; {
@@ -116,7 +116,7 @@ func AlsoParse[N uint64 | float64](fs *pflag.FlagSet, name string, parse func(st
 	flag.Value = numberFlag[N]{flag.Value, parse}
 }
 
-// ExpandPaths expands ~ in paths where the shell did not, such as after an equals sign.
+// ExpandPaths expands ~ in the paths. This is needed because shells do not expand ~ everywhere, for example not after an equals sign.
 func ExpandPaths(command string, paths ...*string) error {
 	for _, path := range paths {
 		full, err := config.ExpandPath(*path)

@@ -25,7 +25,7 @@ func FindGroup(groups []*waystationv1.Group, name string) *waystationv1.Group {
 	return nil
 }
 
-// UnknownGroup returns the error for a missing group, worded like a node's error. The last argument describes the namespace.
+// UnknownGroup returns the error for a missing group. It uses the same wording as a node. The last argument describes the namespace.
 func UnknownGroup(name string, groups []string, where string) error {
 	remedy := "see `group list`"
 	if near := config.Nearest(name, groups); near != "" && name != "" {
@@ -34,7 +34,7 @@ func UnknownGroup(name string, groups []string, where string) error {
 	return fmt.Errorf("%q: there is no such group: %s%s", name, remedy, where)
 }
 
-// GroupCommandLine returns a command for a group, for the user to copy.
+// GroupCommandLine returns a `group` command line that the user can copy into a shell.
 func GroupCommandLine(ctx context.Context, verb, group, flags string) string {
 	flags += NamespaceArg(ctx)
 	if strings.HasPrefix(group, "-") {

@@ -21,7 +21,7 @@ type Invocation struct {
 	outageReported bool   // the current outage was printed
 }
 
-// NewInvocation defines --output and, unless the command is local, the flags for connecting.
+// NewInvocation returns an Invocation that has the flag --output. Unless c.Local is set, it also defines the connection flags.
 func NewInvocation(c *Command, s Streams, args []string) *Invocation {
 	cmd := &Invocation{Streams: s, FlagSet: pflag.NewFlagSet(strings.TrimSpace(c.Family+" "+c.Name), pflag.ContinueOnError), RawArgs: args}
 	cmd.SortFlags, cmd.Usage = false, func() {}
@@ -40,7 +40,7 @@ func (cmd *Invocation) ParseFlags(usage string) error {
 	return parseFlags(cmd.FlagSet, cmd.RawArgs, strings.TrimSpace(cmd.Name()+" "+usage))
 }
 
-// ParseOperands is like ParseFlags, but requires exactly n operands. Otherwise it returns a usage error with the given text.
+// ParseOperands is like ParseFlags, but requires exactly n operands. If the number differs, it returns a usage error with the given text.
 func (cmd *Invocation) ParseOperands(usage string, n int, complaint string) error {
 	err := cmd.ParseFlags(usage)
 	if err == nil && cmd.NArg() != n {
@@ -58,10 +58,10 @@ func (cmd *Invocation) ParseOnlyFlags(usage, hint string) error {
 	return err
 }
 
-// JSON reports whether the command has --output json.
+// JSON reports whether --output json was given.
 func (cmd *Invocation) JSON() bool { return cmd.Format == "json" }
 
-// Printf prints the formatted text or, with --output json, the answer as JSON.
+// Printf prints the formatted text. If --output json was given, it prints the answer as JSON instead.
 func (cmd *Invocation) Printf(answer any, format string, args ...any) error {
 	if cmd.JSON() {
 		return PrintJSON(cmd.Out, answer)
@@ -70,7 +70,7 @@ func (cmd *Invocation) Printf(answer any, format string, args ...any) error {
 	return err
 }
 
-// PrintTable prints the table that the callback writes or, with --output json, the answer as JSON.
+// PrintTable prints the table that the callback writes. If --output json was given, it prints the answer as JSON instead.
 func (cmd *Invocation) PrintTable(answer any, fill func(w io.Writer)) error {
 	if cmd.JSON() {
 		return PrintJSON(cmd.Out, answer)

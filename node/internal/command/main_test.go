@@ -70,7 +70,7 @@ func invoked(n *Conn, notes io.Writer) *Invocation {
 	return cmd
 }
 
-// connectTo returns a connection to the first of the nodes that answers.
+// connectTo returns a connection to the node that answers first.
 func connectTo(t *testing.T, addrs ...string) *Conn {
 	t.Helper()
 	n := NewConn(func(context.Context) ([]string, error) { return addrs, nil })

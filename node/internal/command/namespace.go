@@ -47,8 +47,8 @@ func NamespaceArg(ctx context.Context) string {
 	return namespace.Flag(CredentialsOf(ctx).namespace)
 }
 
-// InNamespace returns a phrase that names the namespace in an empty or not-found answer, because the user may have
-// meant another namespace. It returns "" if the node does not report the key's namespace.
+// InNamespace returns a phrase that names the namespace. Commands print it when they find nothing, because the user may
+// have meant another namespace. It returns "" if the node does not report the key's namespace.
 func (n *Conn) InNamespace(ctx context.Context) string {
 	if NamedNamespace(ctx) == "" && n.LearnNamespace(ctx) != nil {
 		return ""

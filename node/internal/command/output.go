@@ -52,7 +52,7 @@ func PrintTable(w io.Writer, fill func(w io.Writer)) error {
 	return nil
 }
 
-// LocalTime formats t in the local time zone, or a dash for nil.
+// LocalTime formats t in the local time zone. It returns a dash if t is nil.
 func LocalTime(t *timestamppb.Timestamp) string {
 	if t == nil {
 		return "-"
@@ -93,7 +93,7 @@ func ErrorLine(text string, most int) string {
 // ShellWord quotes s for a command that the user can copy into a shell.
 func ShellWord(s string) string { return shell.Quote(s) }
 
-// PerSecond formats a rate, or a dash for 0.
+// PerSecond formats a rate. It returns a dash if the rate is 0.
 func PerSecond(rate float64) string {
 	if rate == 0 {
 		return "-"
@@ -111,7 +111,7 @@ func NumberList[N uint32 | uint64](numbers []N) string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint(numbers), "[]"), " ", ", ")
 }
 
-// OrNone formats a duration, or "none" for 0.
+// OrNone formats a duration. It returns "none" if the duration is 0.
 func OrNone(d time.Duration) string {
 	if d == 0 {
 		return "none"

@@ -45,7 +45,7 @@ func probeNamedNodes(ctx context.Context, addr string) ([]string, error) {
 		}
 		return nil, &UnreachableError{Message: fmt.Sprintf("could not reach %s%s: %s", addr, proxyHint(parts...), why)}
 	}
-	if slices.Contains(parts, found[0]) { // otherwise the user gave HTTP addresses, and the first answer already lists all nodes
+	if slices.Contains(parts, found[0]) { // the user gave gRPC addresses; an answer from an HTTP address would already list all nodes
 		found = append(found, late...)
 	}
 	return found, nil
@@ -171,7 +171,7 @@ func reachableAddrs(ctx context.Context, addrs []string, dial dialFunc) []string
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// accepts returns a function for probeAll that checks whether an address accepts a connection.
+// accepts returns a callback for probeAll. The callback checks whether an address accepts a connection.
 func accepts(addrs []string, dial dialFunc) func(context.Context, int) []string {
 	return func(ctx context.Context, i int) []string {
 		conn, err := dial(ctx, "tcp", addrs[i])
@@ -183,8 +183,8 @@ func accepts(addrs []string, dial dialFunc) func(context.Context, int) []string 
 	}
 }
 
-// probeAll probes the addresses in parallel and returns the results in order. It stops after ProbeTimeout, or when the
-// grace period after the first success ends. The second result lists the addresses whose probes were still running.
+// probeAll probes the addresses in parallel and returns the results in order. It stops after ProbeTimeout, or when the grace
+// period ends. That period starts at the first success. The second result lists the addresses whose probes were still running.
 func probeAll(ctx context.Context, addrs []string, grace time.Duration, ask func(ctx context.Context, i int) []string) (found, late []string) {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()

@@ -24,7 +24,7 @@ func proxyOf(addr string) *url.URL {
 	return proxy
 }
 
-// GRPCProxy makes HTTP requests to a node use the same proxy as gRPC, instead of HTTP_PROXY.
+// GRPCProxy selects the proxy for an HTTP request to a node. It returns the proxy that gRPC would use, and ignores HTTP_PROXY.
 func GRPCProxy(r *http.Request) (*url.URL, error) { return proxyOf(r.URL.Host), nil }
 
 // proxyHint names the proxy through which unreachable nodes were dialed, and how to bypass it. It

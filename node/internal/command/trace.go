@@ -12,7 +12,7 @@ import (
 // TraceparentVariable carries a trace from one process to its children, as in OpenTelemetry's specification.
 const TraceparentVariable = "TRACEPARENT"
 
-// WellFormedTraceparent matches a traceparent of W3C Trace Context.
+// WellFormedTraceparent matches a traceparent value in the W3C Trace Context format.
 var WellFormedTraceparent = lazy.Regexp(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$`)
 
 // InheritedTraceparent returns the traceparent of the process that started this command, or "".

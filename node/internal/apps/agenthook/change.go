@@ -70,7 +70,7 @@ func (c *change) exactHunks(shape fileShape, after []byte) string {
 	return r.done.String()
 }
 
-// restorer writes the agent's hunks with their exact tabs and line endings, which it reads from the old and the new file.
+// restorer rewrites the agent's hunks to restore the exact tabs and line endings. It reads these from the old and the new file.
 type restorer struct {
 	hunkWriter
 	shape         fileShape
@@ -100,7 +100,7 @@ func (r *restorer) add(h hunk) {
 	}
 }
 
-// compareUntil calls keep for each remaining line of the original before the given line number.
+// compareUntil calls r.keep for each line of the original file until it reaches the given line number.
 func (r *restorer) compareUntil(number int) {
 	for r.oldNext < number {
 		line := r.before.line(r.oldNext)
@@ -118,7 +118,7 @@ func (r *restorer) keep(shown string) {
 	r.replace(old, withReturns(old, returnsOf(restore(old, now))))
 }
 
-// oldLine returns the original's next line. If the fileShape is unknown, the line ending is copied from the new version.
+// oldLine returns the next line of the original file. If the fileShape is unknown, the line ending is copied from the new version.
 func (r *restorer) oldLine(shown, now string) string {
 	line := restore(shown, lazyString(r.before.line(r.oldNext)).String())
 	switch {

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/agenthook"
 )
 
-// randomEdit returns two versions of a file, and Claude Code's hunks. Otherwise unchanged lines may differ in their line endings.
+// randomEdit returns two versions of a file, and the hunks that Claude Code would report. Some lines may differ only in their line endings.
 func randomEdit(r *rand.Rand) (before, after string, hunks []any) {
 	ends, oldNext, newNext := []string{"\n", "\r\n"}[:1+r.IntN(2)], 1, 1
 	var shown []string

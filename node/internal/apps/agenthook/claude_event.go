@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// ClaudeProjectVariable names the folder in which Claude Code was started.
+// ClaudeProjectVariable is the environment variable that holds the folder in which Claude Code was started.
 const ClaudeProjectVariable = "CLAUDE_PROJECT_DIR"
 
 const (
@@ -65,7 +65,7 @@ func ReadClaudeCode(in io.Reader) (*Event, error) {
 	cut := limited.N == 0 && errors.Is(err, io.ErrUnexpectedEOF)
 	if cut {
 		_, _ = io.CopyN(io.Discard, in, maxSkippedBytes)                                                     // an agent reports a broken pipe if its event is not read
-		head, _ := json.Marshal(leadingMembers(json.NewDecoder(io.LimitReader(decoder.Buffered(), 64<<10)))) // raw JSON always encodes
+		head, _ := json.Marshal(leadingMembers(json.NewDecoder(io.LimitReader(decoder.Buffered(), 64<<10)))) // cannot fail, because the values are valid JSON
 		err = json.Unmarshal(head, &c)
 	}
 	switch _, otherType := errors.AsType[*json.UnmarshalTypeError](err); {
@@ -95,7 +95,7 @@ func leadingMembers(d *json.Decoder) map[string]any {
 		return members
 	}
 	for {
-		token, _ := d.Token() // nil where the input is truncated
+		token, _ := d.Token() // the token is nil if the input was truncated here
 		name, ok := token.(string)
 		var value json.RawMessage
 		switch {
@@ -109,7 +109,7 @@ func leadingMembers(d *json.Decoder) map[string]any {
 	}
 }
 
-// event converts c to an Event. cut means that only the beginning of the input was parsed.
+// event converts c to an Event. The argument is true if only the beginning of the input was parsed.
 func (c *claudeEvent) event(cut bool) (*Event, error) {
 	e := &Event{cwd: c.Cwd, metadata: map[string]string{
 		"agent": "claude-code", "conversation": c.Session, "turn": c.Prompt, "subagent": c.AgentID,

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// ClaudeHomeVariable names the folder that Claude Code uses instead of ~/.claude.
+// ClaudeHomeVariable is the environment variable that holds the folder that Claude Code uses instead of ~/.claude.
 const ClaudeHomeVariable = "CLAUDE_CONFIG_DIR"
 
 const (
@@ -33,11 +33,11 @@ type claudeHook struct {
 	Timeout int    `json:"timeout"`
 }
 
-// ClaudeLocalSettings returns the file with one user's settings for a project.
+// ClaudeLocalSettings returns the path of the file that stores the user's personal settings for a project.
 func ClaudeLocalSettings(project string) string { return filepath.Join(project, claudeLocalSettings) }
 
-// ClaudeProjects returns the folders whose local settings may apply to an agent that was started in dir, the
-// outermost first: a worktree's main checkout, the top of the working tree, and dir.
+// ClaudeProjects returns the folders whose local settings may apply to an agent that was started in dir. The list
+// contains, in this order, the repository's main checkout, the root of the current working tree, and dir.
 func ClaudeProjects(dir string) []string {
 	dir = realPath(dir)
 	top := topAbove(dir)
@@ -47,7 +47,7 @@ func ClaudeProjects(dir string) []string {
 	return slices.Compact([]string{filepath.Dir(commonGitDir(gitDirIn(top))), top, dir})
 }
 
-// Settings is a settings file of Claude Code, in memory.
+// Settings holds the content of one of Claude Code's settings files.
 type Settings struct {
 	path     string
 	bom      string
@@ -126,13 +126,13 @@ func (s *Settings) Install(command string) {
 	}
 }
 
-// Command returns the command of the installed hook for edits, or "".
+// Command returns the shell command that is installed as the hook for edits. It returns "" if the hook is not installed.
 func (s *Settings) Command() string {
 	_, hook := s.ownHook(s.text.root().member("hooks").member("PostToolUse"))
 	return s.text.stringAt(hook.member("command"))
 }
 
-// ownHook returns the first hook that Install has written into an event's list, and the group around it.
+// ownHook returns the first hook that Install has written into an event's list, and the claudeGroup that contains the hook.
 func (s *Settings) ownHook(list *jsonValue) (group, hook *jsonValue) {
 	for _, group := range list.elements() {
 		for _, hook := range group.member("hooks").elements() {
@@ -144,7 +144,7 @@ func (s *Settings) ownHook(list *jsonValue) (group, hook *jsonValue) {
 	return nil, nil
 }
 
-// Uninstall removes the hooks that Install has written, and the lists that become empty.
+// Uninstall removes the hooks that Install has written. It also removes any list that is empty afterwards.
 func (s *Settings) Uninstall() {
 	for s.removeOwnHook() {
 	}

@@ -16,7 +16,7 @@ type credentialFormat struct {
 	name     string
 	prefixes string                // space-separated strings with which the credential can begin
 	rest     func() *regexp.Regexp // matches the text after a prefix
-	// isSecret, if set, checks the pattern's capture groups. With isSecret, the prefix also matches at the end of a longer word.
+	// If isSecret is set, it checks the capture groups of the regular expression, and the prefix may also be the end of a longer word.
 	isSecret func(groups []string) bool
 }
 
@@ -46,7 +46,7 @@ var credentialFormats = []credentialFormat{
 	},
 }
 
-// findCredential returns the name of the first format that occurs in text, or "".
+// findCredential searches the text for credentials. It returns the name of the first matching format, or "" if no format matches.
 func findCredential(text string, formats ...credentialFormat) string {
 	text = strings.ToLower(text)
 	for _, f := range formats {

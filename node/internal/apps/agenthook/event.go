@@ -1,8 +1,8 @@
 // Package agenthook turns the events of a coding agent's hooks into packets, and edits the agent's settings.
 //
-// ReadClaudeCode parses one event, and Event.Packet decides what leaves the machine. Settings adds and
-// removes the hooks. Only the files claude_*.go know an agent's formats: another agent needs a function that returns an Event.
-// docs/reference/agents.md describes the packets, which are a released format.
+// ReadClaudeCode parses one event, and Event.Packet decides which data is sent. The type Settings adds and removes the
+// hooks. Only the files claude_*.go depend on an agent's formats. To support another agent, add a function that returns
+// an Event. docs/reference/agents.md describes the packets. Their format is released, so it must stay compatible.
 package agenthook
 
 import (
@@ -41,7 +41,7 @@ const (
 // maxValueBytes limits each value of the metadata except the path, so that the metadata fit into a packet.
 const maxValueBytes = 512
 
-// ErrIgnored is wrapped by the error for an event that is not meant to become a packet.
+// ErrIgnored means that an event is intentionally not turned into a packet.
 var ErrIgnored = errors.New("ignored")
 
 // Event is an edit or a finished turn of an agent.
@@ -64,17 +64,17 @@ type Options struct {
 	// Projects are the folders whose files may be sent. Empty names are skipped. The default is the agent's
 	// current folder.
 	Projects []string
-	// Private are patterns for files whose content is not sent, in addition to the built-in ones.
+	// Private lists file patterns in addition to the built-in patterns. The content of a matching file is not sent.
 	Private []string
-	// Allowed are patterns for files that are exempt from all rules except Private. "*" also exempts the text of finished turns.
+	// Allowed lists file patterns. No privacy rule except Private applies to a matching file. The pattern "*" also covers the text of finished turns.
 	Allowed []string
-	// AllowIgnored sends the content of files that Git ignores.
+	// If AllowIgnored is true, a file's content is sent even if Git ignores the file.
 	AllowIgnored bool
 	// Shared lists the project folders of all installations that send this event to Repo, outermost first. Names in the
 	// packet are derived from Shared instead of Projects, so that all installations build the same packet.
 	Shared []string
 	Notes  Notes
-	// Warn, if set, receives the cause when a failure makes the hook withhold a packet's content.
+	// If Warn is set, it is called when an error forces the hook to omit a packet's content.
 	Warn func(error)
 }
 

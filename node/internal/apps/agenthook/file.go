@@ -14,7 +14,7 @@ import (
 // maxSettingsBytes limits the size of a settings file. Real files are much smaller.
 const maxSettingsBytes = 16 << 20
 
-// readFile returns the content of a regular file of at most limit bytes, or nil if there is no such file.
+// readFile returns the content of a regular file, or nil if the file does not exist. The file must not be larger than the limit.
 func readFile(name string, limit int64) ([]byte, error) {
 	info, err := os.Stat(name)
 	switch {
@@ -42,7 +42,7 @@ func replaceFile(name, content string, mode fs.FileMode) error {
 	return atomicfile.Replace(name, strings.NewReader(content), mode)
 }
 
-// linkTarget follows links to a file that need not exist.
+// linkTarget follows symbolic links, and returns the path of the final target. The target need not exist.
 func linkTarget(name string) string {
 	for range 40 { // Linux also follows at most 40 links
 		target, err := os.Readlink(name)

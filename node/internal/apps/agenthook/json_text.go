@@ -21,7 +21,7 @@ type jsonValue struct {
 	children   []*jsonValue
 }
 
-// checkJSON returns the first syntax error of text, with its line.
+// checkJSON returns the first syntax error in the text. The error includes the line number.
 func checkJSON(text string) error {
 	err := json.Unmarshal([]byte(text), new(json.RawMessage))
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -66,7 +66,7 @@ func (v *jsonValue) member(name string) *jsonValue {
 	return nil
 }
 
-// elements returns the children of v, which may be nil.
+// elements returns the children of v. It is safe to call if v is nil.
 func (v *jsonValue) elements() []*jsonValue {
 	if v == nil {
 		return nil
@@ -132,7 +132,7 @@ func (t jsonText) indentAt(offset int) jsonText {
 	return line[:len(line)-len(strings.TrimLeft(string(line), " \t"))]
 }
 
-// encodeJSON encodes value, on one line if indent and unit are empty.
+// encodeJSON encodes a value as JSON. If both indentation arguments are empty, the result is a single line.
 func encodeJSON(value any, indent, unit jsonText) jsonText {
 	var out strings.Builder
 	e := json.NewEncoder(&out)

@@ -30,8 +30,8 @@ type lineScanner struct {
 	length func([]byte) int // lineLength or jsonLineLength
 }
 
-// line returns the line with this number, counted from 1, with its line end. The numbers of successive calls must
-// not decrease. It returns nil if there is no such line.
+// line returns a line including its line ending, or nil if there is no such line. Line numbers start at 1. The caller
+// must not ask for a lower number than in the previous call.
 func (s *lineScanner) line(number int) []byte {
 	for s.passed < number && len(s.rest) > 0 {
 		s.last = s.rest[:s.length(s.rest)]
@@ -43,7 +43,7 @@ func (s *lineScanner) line(number int) []byte {
 	return s.last
 }
 
-// lineLength returns the length of the first line of text, with its line end.
+// lineLength returns the length of the first line in the text, including the line ending.
 func lineLength(text []byte) int { return cmp.Or(bytes.IndexByte(text, '\n')+1, len(text)) }
 
 // jsonLineLength is like lineLength, but for JSON-escaped text.

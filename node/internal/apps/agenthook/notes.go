@@ -20,7 +20,7 @@ const noteLifetime = 48 * time.Hour
 // there. If the path is empty, nothing is stored.
 type Notes string
 
-// fileShape records whether a file existed before an edit, and its line endings. The agent's event lacks both. The zero value means unknown.
+// fileShape records whether a file existed before an edit, and which line endings it had. The agent reports neither. The zero value means unknown.
 type fileShape struct {
 	Known, Missing bool
 	Returns        []byte // the number of CRs before each line's LF; trailing zeros are omitted
@@ -48,7 +48,7 @@ func (n Notes) takeShape(key string) (shape fileShape) {
 	return shape
 }
 
-// numbered counts one more use of the id, and returns the id with the count appended. It returns "" if counting fails.
+// numbered increments the id's counter, and returns the id followed by the new count. It returns "" if the counter cannot be stored.
 func (n Notes) numbered(id string) string {
 	uses, err := n.write(id+".uses", os.O_APPEND, []byte{'\n'})
 	if err != nil || uses == 0 {

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// gitTimeout limits a run of git. It is shorter than the agent's timeout for hooks, so that the packet can still be stored.
+// gitTimeout limits how long git may run. It is shorter than the agent's timeout for hooks, so that the packet can still be stored.
 const gitTimeout = 8 * time.Second
 
 // privateNames are the files and folders that usually hold secrets.
@@ -82,8 +82,8 @@ func (at location) pathsOf(file string) (paths []string) {
 	return paths
 }
 
-// matchesAny reports whether a pattern matches a file or a folder above it, by name or by path. It ignores case,
-// as some file systems do.
+// matchesAny reports whether any pattern matches one of the files or one of their parent folders. A pattern may match
+// either the base name or the whole path. Matching is case-insensitive, because some file systems are case-insensitive too.
 func matchesAny(patterns []string, files ...string) bool {
 	for _, file := range files {
 		for name := strings.ToLower(file); name != path.Dir(name); name = path.Dir(name) {

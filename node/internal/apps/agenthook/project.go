@@ -23,8 +23,8 @@ type location struct {
 	projects []string // all project folders, with links resolved
 }
 
-// locate finds the first project that contains the file, after resolving links. Without a file, it uses the working
-// directory. If no project matches, the returned location names the first project.
+// locate resolves symbolic links, and finds the first project that contains the file. If no file is given, it looks for
+// the working directory instead. If no project matches, the returned location refers to the first project.
 func locate(projects []string, cwd, file string) (at location, inside bool) {
 	named, _ := filepath.Abs(relativeTo(cwd, file)) // Abs fails only if the working directory is unavailable
 	target := realPath(named)
@@ -59,7 +59,7 @@ func aliasIn(project, file string) string {
 	return alias
 }
 
-// pathIn returns name relative to dir, with slashes, or "" if name is outside dir.
+// pathIn converts a path to a slash-separated path that is relative to dir. It returns "" if the path is outside dir.
 func pathIn(dir, name string) string {
 	if rel, err := filepath.Rel(dir, name); err == nil && filepath.IsLocal(rel) {
 		return filepath.ToSlash(rel)
@@ -67,7 +67,7 @@ func pathIn(dir, name string) string {
 	return ""
 }
 
-// realPath returns an absolute path without links. The end of the path need not exist.
+// realPath makes a path absolute and resolves its symbolic links. The last elements of the path need not exist.
 func realPath(name string) string {
 	if abs, err := filepath.Abs(name); err == nil {
 		name = abs
@@ -81,8 +81,8 @@ func realPath(name string) string {
 	return name
 }
 
-// worktreeOf returns the linked worktree inside the project that contains the target file. If there is none, it returns
-// the project's folder. Claude Code creates such worktrees in .claude/worktrees.
+// worktreeOf checks whether the target file is in a linked worktree inside the project. If so, it returns the worktree's
+// folder, and otherwise it returns the project's folder. Claude Code creates such worktrees in .claude/worktrees.
 func worktreeOf(target, project string) string {
 	for dir := target; len(dir) > len(project); dir = filepath.Dir(dir) {
 		if own := gitDirIn(dir); own != "" && commonGitDir(own) != own {
@@ -92,8 +92,8 @@ func worktreeOf(target, project string) string {
 	return project
 }
 
-// gitDirIn returns the Git directory of the working tree whose top is dir, or "". It reads Git's files itself,
-// because starting git would take a large part of the hook's time.
+// gitDirIn returns the Git directory if dir is the root of a working tree, and otherwise "". It reads Git's files
+// itself, because starting git would take a large part of the hook's time.
 func gitDirIn(dir string) string {
 	dotGit := filepath.Join(dir, ".git")
 	if info, err := os.Stat(dotGit); err == nil && info.IsDir() {
@@ -108,7 +108,7 @@ func gitDirIn(dir string) string {
 // gitDirAbove returns the Git directory of the working tree that contains dir, or "".
 func gitDirAbove(dir string) string { return gitDirIn(cmp.Or(topAbove(dir), dir)) }
 
-// topAbove returns the top of the working tree that contains dir, or "".
+// topAbove returns the root folder of the working tree that contains dir, or "".
 func topAbove(dir string) string {
 	for ; gitDirIn(dir) == ""; dir = filepath.Dir(dir) {
 		if dir == filepath.Dir(dir) {
@@ -149,8 +149,8 @@ func branchOf(dir string) string {
 	return branch
 }
 
-// KeepOutOfCommits makes Git ignore the local settings in the repository that contains project, if there is one.
-// Claude Code does that only for a file that it has created itself.
+// KeepOutOfCommits makes Git ignore the local settings file if the project is in a Git repository. This is needed
+// because Claude Code adds such a rule only when it creates the file itself.
 func KeepOutOfCommits(project string) error {
 	gitDir := gitDirAbove(realPath(project))
 	if gitDir == "" {

@@ -17,8 +17,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// BenchmarkInstalledHook measures how long the hooks before and after an edit delay an agent. It times the installed
-// shell command until the command's outputs close. `make agent-hook-time` runs it.
+// BenchmarkInstalledHook measures how long an agent waits for the hooks that run before and after an edit. It times the
+// installed shell command until the command's outputs close. `make agent-hook-time` runs it.
 func BenchmarkInstalledHook(b *testing.B) {
 	program := os.Getenv("WAYSTATION_BIN")
 	if program == "" {

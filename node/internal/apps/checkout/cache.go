@@ -1,4 +1,4 @@
-// Package checkout gives each packet of `work --checkout` a worktree at its commit.
+// Package checkout implements `work --checkout`. For each packet, it creates a worktree in which the packet's commit is checked out.
 //
 // A Cache has one bare clone for each repository. It looks for a packet's commit in the clone, then in the packet's
 // bundle, and then at the origin. As a last resort, it builds a stand-in commit from the packet's diff. The files are
@@ -70,8 +70,8 @@ func Open(ctx context.Context, dir, namespace string, origin Origin) (*Cache, er
 }
 
 // Checkout returns a new worktree at the packet's commit. The caller must remove the worktree. Checkout blocks while
-// any worker fetches the same repository. Permanent errors are marked with [client.Dead]. For a push webhook, Checkout
-// adds to the delivery the metadata that `git install` would have sent.
+// any worker fetches the same repository. Permanent errors are marked with [client.Dead]. If the packet is a push
+// webhook, Checkout extends the delivery's metadata to match a packet from `git install`.
 func (c *Cache) Checkout(ctx context.Context, d *client.Delivery) (*Worktree, error) {
 	w, err := c.checkout(ctx, d)
 	if err != nil && ctx.Err() != nil {
@@ -122,13 +122,13 @@ func (c *Cache) newWorktreePath() string {
 	return filepath.Join(c.dir, worktreesDir, strings.ToLower(rand.Text()[:12]))
 }
 
-// digest hashes names from a sender, so that the result is safe as the name of a file or ref.
+// digest returns a hash of names that a sender has chosen. The hash is safe to use as the name of a file or ref.
 func digest(names ...string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", names))
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// Sweep removes the worktrees of killed workers, and the fetched clones that no packet has used for 30 days.
+// Sweep removes the worktrees of killed workers. It also removes fetched clones that have been unused for 30 days.
 func (c *Cache) Sweep() error {
 	err := c.eachUnlocked(fetchedDir, func(path string, l *fileLock) error {
 		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) < unusedLimit {
@@ -147,7 +147,7 @@ func (c *Cache) Sweep() error {
 	}))
 }
 
-// eachUnlocked locks each unlocked folder in one subfolder of the cache, and calls f with the path and the lock.
+// eachUnlocked visits the folders in one subfolder of the cache. It locks each folder and calls f. It skips folders that are already locked.
 func (c *Cache) eachUnlocked(sub string, f func(path string, l *fileLock) error) error {
 	entries, err := os.ReadDir(filepath.Join(c.dir, sub))
 	var paths []string

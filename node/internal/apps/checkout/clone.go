@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// packetRefs holds the commit of each ref's last packet, to protect the commit from git's garbage collection.
+	// packetRefs is the prefix of the refs that protect commits from garbage collection. For each sent ref, the last packet's commit is protected.
 	packetRefs = "refs/packets/"
-	// standInRefs holds the stand-ins. Each is named by the id of the original commit.
+	// standInRefs is the prefix of the refs that point to stand-in commits. The rest of a ref's name is the id of the original commit.
 	standInRefs = "refs/stand-ins/"
 	// idleFile marks a clone whose last use ended cleanly. The file is missing during a use, and after an interrupted use.
 	idleFile = "idle"
@@ -113,7 +113,7 @@ func (c *clone) obtain(ctx context.Context, p *push) (string, error) {
 	return "", c.missing("the packet's bundle needs earlier commits: the history of " + p.commit)
 }
 
-// missing returns the error for a commit that was not found. With an origin the packet is retried, because the commit may still be pushed.
+// missing returns the error for a commit that was not found. If there is an origin, the error allows a retry, because the commit may be pushed later.
 func (c *clone) missing(what string) error {
 	if c.origin != "" {
 		return fmt.Errorf("%s is neither in the cache nor at --checkout-from: push it there", what)
@@ -121,19 +121,19 @@ func (c *clone) missing(what string) error {
 	return client.Dead(fmt.Errorf("%s is not in the cache: start the worker with --checkout-from URL, or send the history with `waystation git backfill`", what))
 }
 
-// resolve returns the id of the object that a name stands for, or "" if the clone lacks it.
+// resolve returns the id of the named Git object, or "" if the clone does not have the object.
 func (c *clone) resolve(ctx context.Context, name string) string {
 	id, _ := c.git().output(ctx, "rev-parse", "--quiet", "--verify", name+"^{object}")
 	return id
 }
 
-// peel returns the commit that an id or ref leads to, or "".
+// peel resolves an object id or a ref to a commit id. It returns "" if the clone has no such commit.
 func (c *clone) peel(ctx context.Context, name string) string {
 	return c.resolve(ctx, name+"^{commit}")
 }
 
-// find is like peel, but also requires all of the commit's files and ancestors. Some may be missing after an
-// interrupted fetch, or after a bundle without its base.
+// find is like peel, but also checks that the clone has all of the commit's files and ancestors. Some of them may be
+// missing if a fetch was interrupted, or if a bundle arrived without its base commit.
 func (c *clone) find(ctx context.Context, name string) string {
 	id := c.peel(ctx, name)
 	if id == "" || !isComplete(ctx, c.git(), id) {
@@ -158,7 +158,7 @@ func (c *clone) unbundle(ctx context.Context, p *push) (string, error) {
 	return c.find(ctx, p.commit), nil
 }
 
-// applyDiff makes a stand-in: a commit with the same files as the packet's commit. The id differs, because a diff cannot reproduce it.
+// applyDiff creates a stand-in, which is a commit that has the same files as the packet's commit. A diff cannot reproduce the original commit id.
 func (c *clone) applyDiff(ctx context.Context, p *push, base string) (string, error) {
 	g := c.git()
 	if err := g.run(ctx, "read-tree", cmp.Or(base, "--empty")); err != nil {
@@ -198,7 +198,7 @@ func (c *clone) keep(ctx context.Context, ref, id string) error {
 	return c.git().run(ctx, "gc", "--auto", "--quiet")
 }
 
-// forget undoes keep and setTag, for a deleted ref.
+// forget reverts the effects of c.keep and c.setTag when a ref has been deleted.
 func (c *clone) forget(ctx context.Context, ref string) error {
 	if c.origin == "" && c.isTag(ctx, ref) && c.resolve(ctx, ref) != "" {
 		if err := c.git().run(ctx, "update-ref", "-d", ref); err != nil {
@@ -208,8 +208,8 @@ func (c *clone) forget(ctx context.Context, ref string) error {
 	return c.git().run(ctx, "update-ref", "-d", packetRefs+digest(ref))
 }
 
-// share creates a repository in dir that uses the clone's objects. It avoids `git worktree add`, because the branches,
-// stashes, hooks and settings that one packet's command creates would then be visible to later commands.
+// share creates a repository in dir that uses the clone's objects. It avoids `git worktree add`, because the commands
+// of different packets would then share branches, stashes, hooks and settings.
 func (c *clone) share(ctx context.Context, dir string) error {
 	if err := c.renameIfPresent(shallowFile, hiddenShallowFile); err != nil {
 		return err

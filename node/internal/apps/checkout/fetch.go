@@ -12,8 +12,8 @@ import (
 // delays only the first packet of a backlog.
 const fetchedFile = "fetched-at"
 
-// refresh fetches the origin's refs, because a cached commit may have new tags. If the packet's own tag is missing, the fetch
-// must succeed. Otherwise refresh ignores errors, and skips the fetch if there has been one since the packet was accepted.
+// refresh fetches the origin's refs, because a cached commit may have new tags. If the packet's own tag is missing, the fetch must
+// succeed. Otherwise refresh ignores errors, and skips the fetch if the refs have already been fetched since the packet was accepted.
 func (c *clone) refresh(ctx context.Context, p *push, isTag bool) error {
 	if c.origin == "" {
 		return nil

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// stopDelay is how long a canceled git may take to remove its lock files.
+	// stopDelay is how long a canceled git process may take to remove its lock files.
 	stopDelay = 3 * time.Second
 	// maxGitError limits git's error message, so that our advice still fits into the settlement's error text.
 	maxGitError = 1 << 10
@@ -60,7 +60,7 @@ type git struct {
 	input []byte
 }
 
-// gitIn returns a git that runs in a worktree. GIT_DIR prevents git from finding a repository in a parent folder.
+// gitIn prepares to run git in a worktree. GIT_DIR prevents git from finding a repository in a parent folder.
 func gitIn(worktree string) git { return git{dir: worktree, env: localEnv()}.with("GIT_DIR=.git") }
 
 func (g git) with(variables ...string) git {
@@ -73,7 +73,7 @@ func (g git) reading(input []byte) git {
 	return g
 }
 
-// output returns git's standard output without the final newline. An error has git's own message.
+// output returns git's standard output without the final newline. If git fails, the error includes git's message.
 func (g git) output(ctx context.Context, args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
 	// gc must end before the clone's lock is released. gc must also pack unreachable objects, because loose objects would trigger gc again.
@@ -82,7 +82,7 @@ func (g git) output(ctx context.Context, args ...string) (string, error) {
 	cmd.Dir, cmd.Env, cmd.WaitDelay = g.dir, g.env, stopDelay
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(g.input), &stdout, &stderr
 	detach(cmd)
-	// A success counts even if a child, such as a shared SSH connection, keeps git's output open.
+	// Ignore the error if git itself succeeded, because a child process, such as a shared SSH connection, may keep git's output open.
 	if err := cmd.Run(); err != nil && (cmd.ProcessState == nil || !cmd.ProcessState.Success()) {
 		if message := strings.Join(strings.Fields(stderr.String()), " "); message != "" {
 			return "", fmt.Errorf("git %s: %s", args[0], excerpt.Of(message, maxGitError))

@@ -29,7 +29,7 @@ func lock(ctx context.Context, dir string) (l *fileLock, err error) {
 	return l, err
 }
 
-// tryLock returns nil if another goroutine or process has the lock.
+// tryLock locks a folder without waiting. It returns nil if another goroutine or process holds the lock.
 func tryLock(dir string) (*fileLock, error) {
 	f, err := os.OpenFile(dir+lockSuffix, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

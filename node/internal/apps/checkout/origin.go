@@ -41,7 +41,7 @@ func hasPassword(url string) bool {
 	return strings.Contains(authority[:strings.LastIndexByte(authority, '@')+1], ":")
 }
 
-// of returns the URL of a repository. The name comes from a sender, so it is untrusted.
+// of returns the URL from which a repository is fetched. The repository's name is untrusted, because a sender chooses it.
 func (o Origin) of(repo string) (string, error) {
 	if !strings.Contains(string(o), placeholder) {
 		return string(o), nil

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// ownSender matches the packet ids of `git install` and of the CI steps.
+// ownSender matches the packet ids that `git install` and Waystation's CI steps generate.
 var ownSender = regexp.MustCompile(`^(git-[0-9a-f]{32}|ci-[0-9a-f]{12}-[0-9a-f]{16}(-\d+)?)$`)
 
 // push describes a packet's commit. The object ids are validated, so they are safe to pass to git.
@@ -45,7 +45,7 @@ func parsePush(d *client.Delivery) (*push, error) {
 		ref: m["ref"], commit: cmp.Or(m["commit"], m["new"]), base: m["base"], tree: m["tree"], value: cmp.Or(m["new"], m["commit"]),
 		accepted: d.AcceptedAt, metadata: m,
 	}
-	if p.tree == "" { // if the metadata name a tree, an empty base really means that there is no base
+	if p.tree == "" { // fall back to "old" only if there is no tree id; otherwise an empty "base" means that there is no base commit
 		p.base = cmp.Or(p.base, m["old"])
 	}
 	if isZero(p.base) {
@@ -60,7 +60,7 @@ func parsePush(d *client.Delivery) (*push, error) {
 	if err != nil {
 		return nil, fmt.Errorf("decompress the content: %w", err)
 	}
-	// Detect the format from the content, because a next packet inherits metadata that describe the previous packet.
+	// Detect the format from the content, because a packet that a worker has published may have inherited the metadata of another packet.
 	switch {
 	case bytes.HasPrefix(content, []byte("# v2 git bundle\n")), bytes.HasPrefix(content, []byte("# v3 git bundle\n")):
 		_, p.pack, _ = bytes.Cut(content, []byte("\n\n"))
@@ -70,14 +70,14 @@ func parsePush(d *client.Delivery) (*push, error) {
 	return p, nil
 }
 
-// IsObjectID reports whether id is a whole SHA-1 or SHA-256 id of Git.
+// IsObjectID reports whether id is a full-length Git object id, in SHA-1 or SHA-256 format.
 func IsObjectID(id string) bool {
 	return (len(id) == 40 || len(id) == 64) && strings.Trim(id, "0123456789abcdef") == ""
 }
 
 func isZero(id string) bool { return strings.Trim(id, "0") == "" }
 
-// tagsNoCommit reports whether `git install` has sent the packet for a tag of a blob or a tree.
+// tagsNoCommit reports whether the packet describes a tag that points to a blob or a tree. `git install` sends such packets.
 func tagsNoCommit(d *client.Delivery) bool {
 	return d.Metadata["tag"] != "" && d.Metadata["format"] == "none" && d.Metadata["commit"] == ""
 }

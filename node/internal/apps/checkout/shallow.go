@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// shallowFile is git's list of the commits whose parents a repository lacks.
+	// shallowFile is the file in which git lists the commits whose parents are missing.
 	shallowFile = "shallow"
-	// hiddenShallowFile is shallowFile's name during `git clone --shared`, because git copies all objects if the source is shallow.
+	// shallowFile is renamed to hiddenShallowFile during `git clone --shared`, because git copies all objects if the source is shallow.
 	hiddenShallowFile = "shallow.hidden"
 )
 

@@ -15,19 +15,19 @@ var (
 	validTime   = regexp.MustCompile(`^[1-9]\d{0,11} [+-]\d{4}$`)
 )
 
-// isTag reports whether a sender's ref is a valid name of a tag, and so is safe as an argument of git.
+// isTag reports whether a sender's ref is a valid tag name. Such a name is safe to pass to git as an argument.
 func (c *clone) isTag(ctx context.Context, ref string) bool {
 	return strings.HasPrefix(ref, tagRefs) && c.git().run(ctx, "check-ref-format", ref) == nil
 }
 
-// hasTag reports whether the clone's tag agrees with the packet. CI steps and some webhooks name only the commit of an
-// annotated tag.
+// hasTag reports whether the clone's tag has the same value as in the packet. For an annotated tag, the tag's commit
+// also counts as a match, because CI steps and some webhooks send only the commit's id.
 func (c *clone) hasTag(ctx context.Context, p *push) bool {
 	return c.resolve(ctx, p.ref) == p.value || c.peel(ctx, p.ref) == p.value
 }
 
-// setTag creates the packet's tag in a worktree, at the given commit or stand-in. A clone without an origin also stores
-// the tag for later packets. A clone with an origin does not, because senders must not change the origin's tags.
+// setTag creates the packet's tag in a worktree. The tag points to the given commit. If the clone has no origin, the tag is also
+// stored in the clone for later packets. Otherwise the clone stays unchanged, because senders must not override the origin's tags.
 func (c *clone) setTag(ctx context.Context, p *push, id, worktree string) error {
 	if c.origin != "" && c.hasTag(ctx, p) {
 		return nil
@@ -46,7 +46,7 @@ func (c *clone) setTag(ctx context.Context, p *push, id, worktree string) error 
 // annotated tag from the metadata, because `git describe` ignores lightweight tags, and prefers the newest of a commit's tags.
 func (c *clone) tagValue(ctx context.Context, p *push, id string) (string, error) {
 	if c.resolve(ctx, p.value) == "" {
-		_, _ = c.unbundle(ctx, p) // obtain skips the bundle if the commit is cached; after an error, the tag is rebuilt below
+		_, _ = c.unbundle(ctx, p) // c.obtain does not unpack the bundle if the commit is cached; after an error, the tag is rebuilt below
 	}
 	switch {
 	case c.peel(ctx, p.value) == id:

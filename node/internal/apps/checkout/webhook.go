@@ -27,7 +27,7 @@ type pushEvent struct {
 	Kind   string `json:"object_kind"` // GitLab only
 }
 
-// parseWebhook reads a packet whose metadata name no commit. It returns ErrNoCommit for other events than pushes.
+// parseWebhook parses a packet as a webhook. It is used if the metadata contain no commit id. It returns ErrNoCommit if the event is not a push.
 func parseWebhook(d *client.Delivery) (*push, error) {
 	const systemHook = "System Hook" // GitLab's name for all events of a whole server
 	header := func(name string) string { return d.Metadata[httpmeta.HeaderPrefix+name] }
@@ -55,7 +55,7 @@ func parseWebhook(d *client.Delivery) (*push, error) {
 	return &push{ref: e.Ref, commit: e.After, value: e.After, accepted: d.AcceptedAt, metadata: m, isWebhook: true}, nil
 }
 
-// decodePushEvent reads JSON, or a form with the JSON in its field "payload", which is GitHub's default.
+// decodePushEvent decodes a webhook's body. The body is either JSON, or a form whose field "payload" contains JSON. GitHub sends a form by default.
 func decodePushEvent(d *client.Delivery) (e pushEvent, err error) {
 	body, err := d.Decoded()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// Worktree is a Git repository with the files of one packet's commit, and a detached HEAD.
+// Worktree is a Git repository in which one packet's commit is checked out. Its HEAD is detached.
 type Worktree struct {
 	Dir string // absolute
 	// FetchErr is set if fetching from the origin failed. The worktree's tags may then be out of date.
@@ -40,7 +40,7 @@ func (w *Worktree) fill(ctx context.Context, from *clone, p *push) error {
 	return gitIn(w.Dir).run(ctx, "checkout", "--quiet", "--force", "--detach", id, "--")
 }
 
-// Environ returns a copy of env for a command that runs in the worktree.
+// Environ returns a copy of env that is adjusted for running a command in the worktree.
 func (w *Worktree) Environ(env []string) []string {
 	return append(withoutRepository(env), "PWD="+w.Dir)
 }

@@ -1,5 +1,5 @@
-// Package filelock locks files between the processes of one machine. Only Await waits. The system releases a lock when
-// its file is closed or its process dies.
+// Package filelock provides file locks that coordinate the processes of one machine. Await is the only function that
+// blocks. The system releases a lock when its file is closed or its process dies.
 package filelock
 
 import (
@@ -10,13 +10,13 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// Try takes an exclusive lock on f, and reports whether it could.
+// Try takes an exclusive lock on f, and reports whether it succeeded.
 func Try(f *os.File) (bool, error) { return try(f, true) }
 
 // TryShared takes a shared lock on f, and reports whether it succeeded.
 func TryShared(f *os.File) (bool, error) { return try(f, false) }
 
-// Unlock releases the lock at once, also if a child process has inherited f.
+// Unlock releases the lock at once, even if a child process has inherited f.
 func Unlock(f *os.File) { _ = unlock(f) } // if this fails, closing the file releases the lock
 
 // Await calls a function until it reports success or an error. The pauses between calls grow up to maxPause. When ctx ends,

@@ -29,7 +29,7 @@ type Config struct {
 	Keys []Key
 	// Header is sent with each request. Its Content-Type applies only to packets that have none.
 	Header http.Header
-	// FallbackHeader, unless empty, replaces Header in requests to Fallback. If it has no Content-Type, Header's is used.
+	// If FallbackHeader is not empty, it replaces Header in requests to Fallback. A missing Content-Type is copied from Header.
 	FallbackHeader http.Header
 	// FallbackStatus lists additional HTTP statuses that cause the packet to be sent to Fallback.
 	FallbackStatus Statuses
@@ -41,21 +41,21 @@ type Config struct {
 	Timeout time.Duration
 	// MaxResult limits how many bytes of a 2xx response become the result. The rest is dropped.
 	MaxResult int
-	// WholeAnswers exempts a model's answer from MaxResult.
+	// If WholeAnswers is true, MaxResult does not apply to a model's answer.
 	WholeAnswers bool
-	// UsageCost sets the packet's cost to the number of tokens that the model reports.
+	// If UsageCost is true, the packet's cost is set to the number of tokens that the model reports.
 	UsageCost bool
-	// SkipCached excludes cached tokens from the model's token count.
+	// If SkipCached is true, cached tokens are subtracted from the model's token count.
 	SkipCached bool
 	// Warn reports a warning about a packet to the operator.
 	Warn func(d *client.Delivery, text string)
-	// HoldGroup pauses deliveries to the whole group when the service returns 429 or is down.
+	// If HoldGroup is true, deliveries to the whole group pause when the service returns 429 or is down.
 	HoldGroup bool
-	// OutageGrace is how long failed attempts are not counted while it is unclear whether the packet or the service is at fault.
+	// If it is unclear whether the packet or the service is at fault, failed attempts are not counted until OutageGrace has passed.
 	OutageGrace time.Duration
-	// StreamOutput copies the body of a 2xx response to the packet's live output as it arrives.
+	// If StreamOutput is true, the body of a 2xx response is copied to the packet's live output as it arrives.
 	StreamOutput bool
-	// Next, unless nil, gets the first MiB of a 2xx response, and returns the error to settle the packet with.
+	// If Next is set, it is called with the first MiB of a 2xx response. The error that it returns decides the packet's settlement.
 	Next func(d *client.Delivery, body []byte, truncated bool) error
 	// Pool limits the connections to URL, and separately those to Fallback.
 	Pool PoolConfig

@@ -115,7 +115,7 @@ func TestOneAttemptIsOneRequest(t *testing.T) {
 
 func TestA200WithoutAnAnswerFails(t *testing.T) {
 	const question = `{"model":"m","messages":[]}`
-	for body, want := range map[string]string{ // each value has two expected settlements: for a plain service, and for a model
+	for body, want := range map[string]string{ // each value lists the expected settlement for a plain service, and then the expected settlement for a model
 		`{"error":{"message":"Provider returned error","code":502},"user_id":"u"}`: "retry retry",
 		strings.Repeat(" \n", 200) + `{"error":{"message":"bad role","code":400}}`: "dead dead",
 		`{"choices":[{"finish_reason":"error"}]}`:                                  "retry retry",

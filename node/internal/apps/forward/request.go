@@ -86,9 +86,9 @@ func (c *Config) setBaseHeaders(r *http.Request, d *client.Delivery) {
 	}
 }
 
-// addMetadataHeaders adds headers for the metadata of the packet and of the oldest packet that it superseded. It adds
-// the shortest first, up to Config.MaxHeaders, and skips a webhook's stored headers and query. omittedHeader counts the
-// metadata that did not fit.
+// addMetadataHeaders adds a header for each entry of d.Metadata and d.SupersededMetadata, except for a webhook's stored
+// headers and query. It adds the shortest entries first, and stops when the total size would exceed Config.MaxHeaders.
+// It then sets omittedHeader to the number of entries that did not fit.
 func (c *Config) addMetadataHeaders(r *http.Request, d *client.Delivery) {
 	type line struct{ name, value string }
 	var lines []line

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/client/provider"
 )
 
-// costHeader has the packet's cost in a request, and the real cost in a response or its trailer.
+// costHeader carries the packet's estimated cost in a request. In a response or its trailer, it carries the real cost.
 const costHeader = "Waystation-Cost"
 
 // maxDiscardBytes limits how much of an unneeded response body is read. Reading a body to its end allows the connection to be reused.
@@ -21,7 +21,7 @@ const maxDiscardBytes = 256 << 10
 // closeWait is how long a response may stay open after the last event of a chat completion.
 const closeWait = 2 * time.Second
 
-// reply is a response's body, truncated to one byte more than the limit for a result.
+// reply holds a response's body. A long body is truncated, but stays one byte longer than the largest allowed result.
 type reply struct {
 	provider.Answer
 	body []byte
@@ -95,14 +95,13 @@ type serviceDownError struct{ error }
 
 func (e *serviceDownError) Unwrap() error { return e.error }
 
-// IsServiceDown reports whether an error from Handler means that the service is down: it returned 5xx, no
-// response, a 2xx without an answer or one of Config.FallbackStatus, or it has failed the packet repeatedly.
+// IsServiceDown reports whether an error from Handler means that the service is down. This is the case if the service did not respond, or failed
+// repeatedly on the packet. It is also the case after a 5xx status, a status in Config.FallbackStatus, or a 2xx response that has no answer.
 func IsServiceDown(err error) bool {
 	return errors.As(err, new(*serviceDownError))
 }
 
-// ErrGone is wrapped by the error from Handler if the service returned 410: it wants no more
-// packets.
+// ErrGone means that the service returned status 410, and so wants no more packets. The error from Handler wraps ErrGone.
 var ErrGone = errors.New("the service is gone for good")
 
 // markFailure wraps a failure's error, so that IsServiceDown and errors.Is(err, ErrGone) can classify it. f may be nil.

@@ -14,7 +14,7 @@ import (
 func (f *Forwarder) finish(d *client.Delivery, r *reply) error {
 	limit, tooLarge := f.cfg.MaxResult, len(r.body) > maxResultBytes
 	if f.cfg.WholeAnswers && (r.Asked || r.FromModel) {
-		if limit = maxResultBytes; tooLarge { // do not retry, because the model would be paid again
+		if limit = maxResultBytes; tooLarge { // do not retry, because the provider would charge for the answer again
 			return client.Dead(fmt.Errorf("%w: the model's answer has more than %d bytes: ask for a shorter answer, or store none with --max-result 0", client.ErrResultTooLarge, maxResultBytes))
 		}
 	}
@@ -55,7 +55,7 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 	}
 }
 
-// isRefusal reports whether an HTTP status shows that the model did not run. Other 5xx statuses leave that unknown.
+// isRefusal reports whether an HTTP status shows that the model did not run. After a 5xx status that is not listed here, the model may have run.
 func isRefusal(status int) bool {
 	return status/100 == 4 && status != http.StatusRequestTimeout || status == http.StatusServiceUnavailable || status == provider.StatusOverloaded
 }

@@ -26,8 +26,8 @@ const (
 	maxKeys                  = 8
 )
 
-// ReadKeys reads 1 to 8 keys, one per line. A key is 24 to 64 bytes in base64, with an optional
-// prefix "whsec_", quotes and NAME=. Empty lines and lines that start with # are skipped.
+// ReadKeys reads 1 to 8 keys, one per line. A key is 24 to 64 bytes in base64. It may have the prefix "whsec_", may be
+// quoted, and may follow NAME=. Empty lines and lines that start with # are skipped.
 func ReadKeys(r io.Reader) ([]Key, error) {
 	text, err := io.ReadAll(io.LimitReader(r, 64<<10))
 	if err != nil {

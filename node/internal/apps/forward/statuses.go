@@ -16,7 +16,7 @@ func defaultRetry() Statuses {
 	return Statuses{"3xx", "401", "403", "404", "405", "407", "410", "415", "421", "426"}
 }
 
-// Set parses a flag's value into s: a comma-separated list of statuses. "" is the empty list.
+// Set parses a comma-separated list of HTTP statuses into s. An empty string yields an empty list.
 func (s *Statuses) Set(text string) error {
 	*s = nil
 	for part := range strings.SplitSeq(text, ",") {

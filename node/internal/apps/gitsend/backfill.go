@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/outbox"
 )
 
-// Sync is like Send without pushes, but calls makeRoom when the outbox is full. It sends no history.
+// Sync is like Send(ctx, nil), but calls makeRoom when the outbox is full. Unlike Backfill, it does not send the refs' history.
 func (s *Sender) Sync(ctx context.Context, makeRoom func() error) (held int, err error) {
 	err = (&backfill{Sender: s, makeRoom: makeRoom}).withRoom(ctx, func() error { return s.catchUp(ctx, nil) })
 	return len(s.ledger.queue), err
@@ -124,8 +124,8 @@ func (b *backfill) sendRef(ctx context.Context, name string) error {
 	})
 }
 
-// history returns a ref's unsent values, newest first, and the base commit of the oldest value. For a branch, the values
-// are the commits along its first parents, back to a commit that is already backfilled. Any other ref has a single value.
+// history returns the values that must still be sent for a ref, newest first. It also returns the base commit of the oldest value. For a
+// branch, it follows the first parents until it reaches a commit that is already backfilled. For any other ref, it returns a single value.
 func (b *backfill) history(ctx context.Context, name string, state refState) (steps []string, base string, err error) {
 	if state.cursor == state.had {
 		return nil, "", nil

@@ -14,7 +14,7 @@ import (
 
 var errAway = errors.New("no node answers")
 
-// backfill runs a backfill whose outbox fills up each time after the given number of packets.
+// backfill runs a backfill. Each time the given number of packets has been stored, the outbox reports that it is full.
 func (s *sandbox) backfill(name string, room int, makeRoom func() error) error {
 	r, settings := s.open(name)
 	left := room

@@ -21,7 +21,7 @@ const (
 // line, and is read only for a new ref. The file is not synced, because a lost line only makes a later diff larger.
 type commitSet struct {
 	dir        string
-	backfilled map[string]bool // for each sent commit, whether a backfill sent it; nil before load
+	backfilled map[string]bool // for each sent commit, whether a backfill sent it; nil until the file is loaded
 }
 
 func (c *commitSet) load() error {

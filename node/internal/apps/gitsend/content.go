@@ -51,7 +51,7 @@ func emptyTree(like string) string {
 	return "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
 }
 
-// checkFileSizes returns errTooLarge if a changed file is above hugeFile, before or after the change.
+// checkFileSizes returns errTooLarge if a changed file is larger than hugeFile, before or after the change.
 func (r *Repository) checkFileSizes(ctx context.Context, from, to string) error {
 	changes, err := r.git(ctx, "diff-tree", "-r", "--raw", "--no-abbrev", "--no-renames", from, to, "--")
 	if err != nil {
@@ -72,8 +72,8 @@ func (r *Repository) checkFileSizes(ctx context.Context, from, to string) error 
 	return err
 }
 
-// bundle returns a bundle with the objects that the ref's new value adds to the base commit. It does not use `git
-// bundle`, because that command accepts only a ref's current value, and refuses to create an empty bundle.
+// bundle returns a Git bundle of the objects that were added between the base commit and the ref's new value. It does
+// not use `git bundle`, because that command accepts only a ref's current value, and refuses to create an empty bundle.
 func (r *Repository) bundle(ctx context.Context, from string, to ref, limit int64) ([]byte, error) {
 	header, revisions := "# v2 git bundle\n", to.id+"\n"
 	if isSHA256(to.id) {

@@ -36,7 +36,7 @@ func modeIn(dir string) os.FileMode {
 	return 0o600
 }
 
-// openShared opens a file, or creates it with the permissions of modeIn, whatever the umask.
+// openShared opens or creates a file. A new file gets the permissions that modeIn returns, regardless of the umask.
 func openShared(path string, flag int) (*os.File, error) {
 	f, err := os.OpenFile(path, flag, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -47,7 +47,7 @@ func openShared(path string, flag int) (*os.File, error) {
 	return f, err
 }
 
-// mkdirLike creates a folder if it is missing, and copies another folder's permissions to it, limited by the mask.
+// mkdirLike creates a folder if it is missing. The new folder gets another folder's permissions, but only the bits that are set in the mask.
 func mkdirLike(dir, model string, mask os.FileMode) error {
 	info, err := os.Stat(model)
 	if err != nil || exists(dir) {

@@ -40,9 +40,9 @@ const (
 
 // hookDir is a folder of hooks, with symbolic links resolved.
 //
-// An existing hook is moved to a sibling folder, the "second folder", which has links to the other files of the hook
-// folder. The hook thus keeps its name and its relative paths, which husky, pre-commit and Gitea need. Renaming the
-// hook would break those tools, and changing core.hooksPath would break their installers.
+// An existing hook is moved to a sibling folder, which the code calls the "second folder". That folder has links to the
+// other files of the hook folder. The hook thus keeps its name and its relative paths, which husky, pre-commit and
+// Gitea need. Renaming the hook would break those tools, and changing core.hooksPath would break their installers.
 type hookDir string
 
 func (d hookDir) path(name string) string  { return filepath.Join(string(d), name) }
@@ -83,7 +83,7 @@ func (d hookDir) script(name string) (before, after string, ours bool) {
 	return before, strings.TrimSuffix(after, "\n"), begins && ends
 }
 
-// install writes one hook. It keeps the lines that a user has added around ours.
+// install writes one hook. It keeps the lines that a user has added before or after Waystation's block.
 func (d hookDir) install(name string, report *Report) error {
 	before, after, ours := d.script(name)
 	if !ours {
@@ -109,7 +109,7 @@ func hookBlock(name string) string {
 	return strings.Replace(strings.TrimPrefix(hookScript, shebang), "@NAME@", name, 1)
 }
 
-// linkNeighbours links the hook folder's other files into the folder of saved hooks. hook.sh also creates these links, but may lack permission.
+// linkNeighbours creates links next to the saved hooks that point to the hook folder's other files. hook.sh does this too, but may lack permission.
 func (d hookDir) linkNeighbours() {
 	links, _ := os.ReadDir(d.second())
 	for _, e := range links { // remove old links, so that a hook that gitolite has deleted no longer runs

@@ -19,7 +19,7 @@ import (
 type Report struct {
 	Hooks []string `json:"hooks"` // the paths that were written, or removed
 	Notes []string `json:"notes"` // sentences for the user
-	// Restored has the paths at which Uninstall has put the user's hook back.
+	// Restored lists the paths of the user's hooks that Uninstall has restored.
 	Restored []string `json:"restored,omitempty"`
 }
 
@@ -126,7 +126,7 @@ func (r *Repository) recordRefs(ctx context.Context, s, earlier *Settings, repor
 // hookPlace is the folder in which Git looks for the hooks of a worktree. If the worktree field is empty, Git uses the folder for pushes.
 type hookPlace struct{ dir, worktree string }
 
-// isBelowGitFile is true for core.hooksPath=.git/hooks in a linked worktree or a submodule. Git finds no hooks there.
+// isBelowGitFile reports whether the hook folder is below a .git that is a file, as in a linked worktree or a submodule. Git finds no hooks there.
 func (p hookPlace) isBelowGitFile() bool {
 	file := filepath.Join(p.worktree, ".git")
 	return p.worktree != "" && isInside(p.dir, file) && textOf(file) != ""
@@ -149,8 +149,8 @@ func hooksByFolder(places []hookPlace) map[string][]string {
 	return hooks
 }
 
-// hookPlaces returns the hook folder for pushes, followed by each worktree's hook folder. A relative core.hooksPath starts at the Git
-// folder during a push, and otherwise at each worktree.
+// hookPlaces returns the hook folder for pushes, followed by each worktree's hook folder. During a push, Git resolves a
+// relative core.hooksPath against the Git folder. At other times, Git resolves it against the worktree.
 func (r *Repository) hookPlaces(ctx context.Context) ([]hookPlace, error) {
 	path, err := pathFrom(r.command(ctx, "", "rev-parse", "--git-path", "hooks"), r.GitDir)
 	if err != nil {

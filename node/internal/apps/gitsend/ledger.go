@@ -36,19 +36,19 @@ type refState struct {
 
 // update is a queued change of a ref, whose packet is not yet in the outbox.
 type update struct {
-	// number is random, and not 0. With a counter, a restored or copied repository would repeat packet ids.
+	// number is random and never 0. It is not a counter, because a restored or copied repository would then repeat packet ids.
 	number  uint64
 	ref, id string
 }
 
-// ledger is a file with one record on each line, and the state that results from applying the records:
+// ledger holds the state that results from applying the records in the ledger file. The file has one record on each line:
 //
 //	waystation-git-ledger 1 INSTALLATION GENERATION
 //	ref NAME TIP SENT HAD CURSOR    a refState, with - for an empty field
 //	update NUMBER NAME ID           an update joins the queue
 //	stored NUMBER                   the update's packet is in the outbox
 //
-// Records are appended, so that a packet costs the same however many refs there are. When most records are
+// Records are appended, so that the work for a packet does not depend on the number of refs. When most records are
 // outdated, the file is rewritten with a new GENERATION.
 type ledger struct {
 	dir string
@@ -57,7 +57,7 @@ type ledger struct {
 	refs         map[string]refState
 	queue        []update
 
-	file    *os.File // the ledger file; open only during change and peek
+	file    *os.File // the ledger file, which is open only while l.change or l.peek runs
 	header  string
 	size    int64 // the file offset after the last complete record that was read or written
 	records int

@@ -103,7 +103,7 @@ func storeIn(r *gitsend.Repository) func(client.Packet) error {
 	}
 }
 
-// sandbox is a test's folder, with the program that its hooks run.
+// sandbox is a test's folder. It includes the program that the test's hooks run.
 type sandbox struct {
 	*testing.T
 	dir string
@@ -170,7 +170,7 @@ func (s *sandbox) packets(name string) (list []client.Packet) {
 	return list
 }
 
-// story returns the short name of each packet's ref, with its subject.
+// story returns, for each packet, the short name of the ref and the subject.
 func story(packets []client.Packet) string {
 	var words []string
 	for _, p := range packets {
@@ -224,7 +224,7 @@ func (s *sandbox) replay(name string) {
 	}
 }
 
-// newServer returns a sandbox with the bare repository "server", which has the hook, and its clone "work".
+// newServer returns a sandbox that contains the bare repository "server" and a clone named "work". The hook is installed in "server".
 func newServer(t *testing.T, changes ...func(*gitsend.Settings)) *sandbox {
 	s := newSandbox(t)
 	s.sh("git init -q --bare server; git init -q work; git -C work remote add origin ../server")

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/atomicfile"
 )
 
-// From version 2.54, Git also runs hooks that its configuration names. No hook manager removes such hooks.
+// From version 2.54, Git also runs hooks that are defined in its configuration. No hook manager removes such hooks.
 const (
 	configuredSection = "hook.waystation"
 	configuredFile    = "hook.sh"
@@ -21,7 +21,7 @@ const (
 	configuredCommand = `ws() { [ "$1" = committed ] && ws_file=$(git rev-parse --git-common-dir)/waystation/` + configuredFile + ` && [ -r "$ws_file" ] && . "$ws_file"; :; }; ws`
 )
 
-// The folders to which husky points core.hooksPath, and the lines of info/exclude that hide our files there.
+// husky sets core.hooksPath to one of these folders. huskyExclude holds the lines for info/exclude that make Git ignore our files there.
 const (
 	husky8Dir    = ".husky"
 	husky9Dir    = ".husky/_"
@@ -62,10 +62,10 @@ func (r *Repository) prepareForManagers(ctx context.Context, s *Settings, places
 	return nil
 }
 
-// huskyProjects returns the folders in which husky may be set up: the worktree's top, and each subfolder with a tracked .husky folder.
+// huskyProjects returns the folders in which husky may be set up: the worktree's root, and each subfolder with a tracked .husky folder.
 func huskyProjects(ctx context.Context, worktree string) []string {
 	projects := []string{worktree}
-	files, _ := gitIn(ctx, worktree, "ls-files", "-z", "--", "*/.husky/*").Output() // after an error, only the top is prepared
+	files, _ := gitIn(ctx, worktree, "ls-files", "-z", "--", "*/.husky/*").Output() // after an error, only the root folder is prepared
 	for file := range strings.SplitSeq(string(files), "\x00") {
 		project, _, found := strings.Cut(file, "/.husky/")
 		path := filepath.Join(worktree, project)
@@ -110,7 +110,7 @@ func (r *Repository) prepareForHusky(ctx context.Context, s *Settings, top strin
 	return d.install(referenceTransaction, &Report{})
 }
 
-// excludeHuskyFiles adds huskyExclude to info/exclude if one of the folders is husky's, and otherwise removes those lines.
+// excludeHuskyFiles adds the lines of huskyExclude to info/exclude if one of the folders belongs to husky. Otherwise it removes those lines.
 func (r *Repository) excludeHuskyFiles(hookDirs []string) error {
 	path := filepath.Join(r.GitDir, "info", "exclude")
 	old, err := os.ReadFile(path)
@@ -129,7 +129,7 @@ func (r *Repository) excludeHuskyFiles(hookDirs []string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o777), os.WriteFile(path, []byte(before+after), 0o666))
 }
 
-// claimantOfPostCommit names a program that uses post-commit or may install it later. Our hook could make that program's installer fail.
+// claimantOfPostCommit returns the name of a program that uses post-commit or may install it later. Our hook could break that program's installer.
 func (d hookDir) claimantOfPostCommit() string {
 	text := textOf(d.path(postCommit))
 	_, noLFS := exec.LookPath("git-lfs")

@@ -59,7 +59,7 @@ func TestCommitsAreSentAfterHuskyWasSetUp(t *testing.T) {
 	testkit.Equal(t, "packets", story(s.packets("work")), "main:a main:b")
 }
 
-// withoutConfiguredHook makes every Git behave like one before 2.54.
+// withoutConfiguredHook disables the hook in Git's configuration, so that Git behaves as it did before version 2.54.
 const withoutConfiguredHook = "git config hook.waystation.enabled false"
 
 func TestNewWorktreeGetsTheHookOrAWarning(t *testing.T) {

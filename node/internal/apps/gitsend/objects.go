@@ -13,7 +13,7 @@ import (
 // maxObjectBytes limits how much of a commit or tag is read into memory. The limit cuts off the end of a long message.
 const maxObjectBytes = 256 << 10
 
-// objectReader reads commits and tags through one git cat-file, which starts at the first read.
+// objectReader reads commits and tags through a single `git cat-file` process, which is started at the first read.
 type objectReader struct {
 	repo *Repository
 	cmd  *exec.Cmd

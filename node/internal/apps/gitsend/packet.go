@@ -28,12 +28,12 @@ type change struct {
 	old string // the ref's previous value; may be empty for a new ref
 }
 
-// TooLarge returns the metadata that marks a packet whose content is omitted because it is too large.
+// TooLarge returns the metadata that tell a worker that a packet's content was too large and has been omitted.
 func TooLarge() map[string]string {
 	return map[string]string{"format": formatNone, "too_large": "true"}
 }
 
-// packetFor builds the packet of a change. The callback chooses the commit from which the content starts.
+// packetFor builds the packet of a change. The callback chooses the base commit of the diff or bundle.
 func (s *Sender) packetFor(ctx context.Context, c change, base func(to *commit) (string, error)) (client.Packet, error) {
 	p := s.newPacket(c)
 	to, err := s.objects.read(ctx, c.id, "commit")
@@ -118,7 +118,7 @@ func (s *Sender) addContent(ctx context.Context, p *client.Packet, c change, fro
 	return err
 }
 
-// printable writes control characters and bytes that are not UTF-8 as \xNN, and truncates the text to the byte limit.
+// printable escapes control characters and invalid UTF-8 as \xNN. It also truncates the text to the given number of bytes.
 func printable(text string, limit int) string {
 	var b strings.Builder
 	for text != "" {

@@ -18,7 +18,7 @@ import (
 
 // Repository is a bare repository, or a working copy with all its linked worktrees.
 type Repository struct {
-	// GitDir is the absolute path of the folder with the refs and the configuration.
+	// GitDir is the absolute path of the folder that contains the refs and the configuration.
 	GitDir string
 
 	openedAt string
@@ -90,17 +90,17 @@ func findGitDir(ctx context.Context, dir string) (string, error) {
 	return pathFrom(gitIn(ctx, dir, "rev-parse", "--git-common-dir"), dir)
 }
 
-// StateDir returns the folder with the ledger and the default outbox.
+// StateDir returns the folder that contains the ledger and the default outbox.
 func (r *Repository) StateDir() string { return stateDirOf(r.GitDir) }
 
 func stateDirOf(gitDir string) string { return filepath.Join(gitDir, "waystation") }
 
-// gitIn returns a git command that finds its repository as it would for a user in the folder dir.
+// gitIn returns a git command that finds its repository in the same way as if a user ran git in dir.
 func gitIn(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, "git", append([]string{"-C", dir}, args...)...)
 }
 
-// pathFrom runs a command that prints a path, and returns the absolute path. A relative path starts at the given folder.
+// pathFrom runs a command that prints a path, and returns the absolute path. A relative path is resolved against the given folder.
 func pathFrom(cmd *exec.Cmd, dir string) (string, error) {
 	out, err := outputOf(cmd)
 	path := strings.TrimSuffix(out, "\n")
@@ -122,7 +122,6 @@ func (r *Repository) command(ctx context.Context, input string, args ...string) 
 	return cmd
 }
 
-// git runs git, and returns its output.
 func (r *Repository) git(ctx context.Context, args ...string) (string, error) {
 	return outputOf(r.command(ctx, "", args...))
 }
@@ -178,10 +177,9 @@ func exitCode(err error) int {
 	return -1
 }
 
-// ref is a ref with its value.
 type ref struct{ name, id string }
 
-// refs lists the refs below the prefixes: the branch of HEAD first, and the others by name.
+// refs lists the refs that have one of the prefixes. The branch of HEAD comes first, and the other refs are sorted by name.
 func (r *Repository) refs(ctx context.Context, prefixes []string) ([]ref, error) {
 	out, err := r.git(ctx, append([]string{"for-each-ref", "--format=%(HEAD)%(objectname) %(refname)"}, prefixes...)...)
 	var list []ref
@@ -196,10 +194,10 @@ func (r *Repository) refs(ctx context.Context, prefixes []string) ([]ref, error)
 	return list, err
 }
 
-// isZero reports whether id stands for a ref that does not exist.
+// isZero reports whether the id is empty or all zeros, which means that a ref does not exist.
 func isZero(id string) bool { return strings.Trim(id, "0") == "" }
 
-// zeroLike returns the all-zero id that marks a missing ref, with the same length as the given id.
+// zeroLike returns an all-zero id that is as long as the given id. Git uses such an id for a missing ref.
 func zeroLike(id string) string { return strings.Repeat("0", len(id)) }
 
 func isSHA256(id string) bool { return len(id) == 64 }

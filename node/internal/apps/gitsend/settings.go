@@ -27,15 +27,15 @@ const (
 	maxURL          = 2048
 )
 
-// ErrNotInstalled reports a repository without settings.
+// ErrNotInstalled means that a repository has no Waystation settings.
 var ErrNotInstalled = errors.New("this repository sends nothing: run `waystation git install --repo REPO` first")
 
 // Settings are the section "waystation" of a repository's own configuration.
 type Settings struct {
 	Repo     string // the Waystation repository that receives the packets
 	Program  string // the absolute path of the program that the hooks run
-	Outbox   string // the outbox's folder; empty selects the default folder
-	URL      string // the fetch URL in packets; empty selects the repository's path
+	Outbox   string // the outbox's folder; if empty, the default folder is used
+	URL      string // the fetch URL in packets; if empty, the repository's path is used
 	Format   string
 	Refs     string // the prefixes of the refs to send, separated by commas
 	MaxBytes int64  // the maximum size of a packet's content
@@ -43,7 +43,7 @@ type Settings struct {
 	hookDirs []string // the folders in which hooks were installed
 }
 
-// DefaultSettings returns the settings that apply unless they are configured.
+// DefaultSettings returns the default value of each setting.
 func DefaultSettings() Settings {
 	return Settings{Format: FormatDiff, Refs: "refs/heads,refs/tags", MaxBytes: maxContent}
 }
@@ -88,7 +88,7 @@ func (r *Repository) OutboxDir(s *Settings) string {
 	return cmp.Or(s.Outbox, filepath.Join(r.StateDir(), "outbox"))
 }
 
-// FetchURL returns the URL that packets carry.
+// FetchURL returns the repository's URL as it appears in packets.
 func (r *Repository) FetchURL(s *Settings) string {
 	return cmp.Or(WithoutSecrets(s.URL), r.path())
 }
@@ -123,8 +123,7 @@ func (s *Settings) texts() map[string]*string {
 	return map[string]*string{"repo": &s.Repo, "program": &s.Program, "outbox": &s.Outbox, "url": &s.URL, "format": &s.Format, "refs": &s.Refs}
 }
 
-// Settings reads the settings, without validating them. It returns the defaults with ErrNotInstalled
-// if there are none.
+// Settings reads the settings, without validating them. If the repository has no settings, it returns the defaults and ErrNotInstalled.
 func (r *Repository) Settings(ctx context.Context) (Settings, error) {
 	s := DefaultSettings()
 	out, err := r.git(ctx, "config", "--local", "-z", "--get-regexp", `^waystation\.`)

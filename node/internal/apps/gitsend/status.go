@@ -18,7 +18,7 @@ import (
 // UnsentRef is a ref with updates that have not reached the outbox.
 type UnsentRef struct {
 	Ref string `json:"ref"`
-	// Old is the ref's last sent value, or else its value at the installation. Old and New are zeros where the ref does not exist.
+	// Old is the ref's last sent value. If none was sent, Old is the value at installation. In Old and New, all zeros means that the ref is missing.
 	Old string `json:"old"`
 	New string `json:"new"`
 	// Held is true if the updates wait for a backfill.
@@ -49,7 +49,7 @@ func (r *Repository) Unsent(ctx context.Context, s *Settings) ([]UnsentRef, erro
 	return unsent, nil
 }
 
-// Missed is like Unsent, but leaves out the refs that a running hook sends within about a second.
+// Missed is like Unsent, but gives running hooks about a second to send their updates. It returns the refs that are still unsent afterwards.
 func (r *Repository) Missed(ctx context.Context, s *Settings) ([]UnsentRef, error) {
 	missed, err := r.Unsent(ctx, s)
 	for pause := 250 * time.Millisecond; err == nil && len(missed) > 0 && pause < time.Second; pause *= 3 {
@@ -65,14 +65,14 @@ func (r *Repository) Missed(ctx context.Context, s *Settings) ([]UnsentRef, erro
 	return missed, err
 }
 
-// HookStatus says whether one kind of update is sent.
+// HookStatus reports whether a working hook exists for one kind of update, such as pushes.
 type HookStatus struct {
 	Updates string `json:"updates"` // "pushes", "fetches", or "commits in" a worktree
 	Live    bool   `json:"live"`
 	Path    string `json:"path"` // the hook that is responsible for these updates
 }
 
-// Hooks looks at the hooks that Git would run now, without running them. Each problem is a sentence with its remedy.
+// Hooks inspects the hooks that Git would run now, without running them. Each returned problem is a sentence that includes a remedy.
 func (r *Repository) Hooks(ctx context.Context, s *Settings) (hooks []HookStatus, problems []string) {
 	hooks, problems = []HookStatus{}, []string{}
 	places, err := r.hookPlaces(ctx)
@@ -106,7 +106,7 @@ func (r *Repository) Hooks(ctx context.Context, s *Settings) (hooks []HookStatus
 	return hooks, problems
 }
 
-// liveHook returns the path of the first working hook. If no hook works, it returns the first hook's path and fault.
+// liveHook returns the path of the first working hook. If no hook works, it returns the first hook's path and the reason why it fails.
 func (p hookPlace) liveHook(names []string) (path, fault string) {
 	i := max(0, slices.IndexFunc(names, func(name string) bool { return p.faultOf(name) == "" }))
 	return filepath.Join(p.dir, names[i]), p.faultOf(names[i])

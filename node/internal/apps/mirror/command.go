@@ -110,7 +110,7 @@ func Run(ctx context.Context, cmd *command.Invocation) error {
 	return cmp.Or(r.ExitError(), refusalError(r.Exited(), r.Group, m.Stats()))
 }
 
-// dialTarget connects to the target, in the first namespace that applies: --to-namespace, the target key's, or the source's.
+// dialTarget connects to the target cluster. Without --to-namespace, it uses the namespace of the target's key, or else the source's namespace.
 func (o *options) dialTarget(ctx context.Context, cmd *command.Invocation, from string) (*client.Client, error) {
 	dial := func(name string) (*client.Client, error) {
 		return command.DialWithNamespace(command.WithNamespace(ctx, name), cmd.Streams, o.to,
@@ -123,7 +123,7 @@ func (o *options) dialTarget(ctx context.Context, cmd *command.Invocation, from 
 	if err != nil || ofKey.Namespace() != namespace.DefaultName || from == namespace.DefaultName {
 		return ofKey, err
 	}
-	// The key may be valid in the whole cluster, because a node reports the default namespace for such keys too.
+	// The key may be valid in all namespaces, because a node reports the default namespace for such a key too. So try the source's namespace.
 	same, err := dial(from)
 	if err == nil {
 		if _, err = ID(ctx, same); err != nil {

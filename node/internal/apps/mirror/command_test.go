@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// connectTo returns a connection to the first of the nodes that answers.
+// connectTo returns a connection to the node that answers first.
 func connectTo(t *testing.T, addrs ...string) *command.Conn {
 	t.Helper()
 	n := command.NewConn(func(context.Context) ([]string, error) { return addrs, nil })

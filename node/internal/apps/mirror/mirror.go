@@ -38,8 +38,8 @@ type Config struct {
 	// Group is the consumer group on the source. Its order policy must stop a lane at a dead
 	// letter.
 	Group string
-	// SkipMirrored skips every packet that any mirror has forwarded. By default, only packets with TargetID in their route
-	// are skipped. That check misses packets once the target has been restored or recreated, because its id changes.
+	// If SkipMirrored is true, every packet that any mirror has forwarded is skipped. By default, a packet is skipped only if its route
+	// contains TargetID. That check misses packets once the target has been restored or recreated, because the target's id changes.
 	SkipMirrored bool
 	// Options configure the worker on the source.
 	Options []client.WorkOption
@@ -53,9 +53,9 @@ type Mirror struct {
 	incomplete                              atomic.Uint64
 }
 
-// Stats counts a mirror's packets. Forwarded counts the packets that the target accepted, including the Duplicates that
-// it already had. Skipped counts the packets that came from the target or, with Config.SkipMirrored, from any mirror.
-// Refused counts the packets that the target refused permanently.
+// Stats counts a mirror's packets. Forwarded counts the packets that the target accepted. Duplicates counts how many of
+// those the target already had. Skipped counts the packets that came from the target. If Config.SkipMirrored is set, it
+// counts the packets from any mirror. Refused counts the packets that the target refused permanently.
 type Stats struct {
 	Forwarded  uint64 `json:"forwarded,string"`
 	Duplicates uint64 `json:"duplicates,string"`

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// reasonSuffix ends the name of the file that says why a packet was set aside.
+// reasonSuffix is the suffix of the file that records why a packet was set aside.
 const reasonSuffix = ".reason"
 
 // setAside moves a refused packet out of the queue. If a power failure undoes the move, the packet is only sent and refused again.
@@ -17,9 +17,9 @@ func (o *Outbox) setAside(number int64, reason string) error {
 	return os.Rename(o.packetPath(waitingDir, number), path)
 }
 
-// HasSetAside reports whether a packet was set aside, without listing them.
+// HasSetAside reports whether any packet was set aside. It does not need to list all such packets.
 func (o *Outbox) HasSetAside() bool {
-	found, _ := o.hasPackets(asideDir) // Status reports the error
+	found, _ := o.hasPackets(asideDir) // ignore the error, because o.Status reports it
 	return found
 }
 

@@ -35,7 +35,7 @@ const (
 	vanished                   // the packet's file was deleted
 	refused                    // the packet can never be accepted
 	deferred                   // the packet's repository must wait before a retry
-	undecided                  // like deferred, but a retry on another node may succeed
+	undecided                  // the repository must wait, but a retry on another node may succeed
 	unreachable                // no node answers
 	denied                     // the destination's settings are wrong, so all packets must wait
 )
@@ -87,7 +87,7 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, repo string
 	return result
 }
 
-// checkSupport returns accepted if all nodes support the packet's options. An older node would silently ignore Unordered and IdByContent.
+// checkSupport returns the verdict `accepted` if all nodes support the packet's options. Older nodes silently ignore Unordered and IdByContent.
 func (s *sender) checkSupport(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket) outcome {
 	if !packet.GetUnordered() && !packet.GetIdByContent() || s.supported.Load() {
 		return outcome{verdict: accepted}
@@ -114,7 +114,7 @@ func publish(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.Co
 	return outcomeOf(err, limit)
 }
 
-// outcomeOf interprets the result of a call with the given time limit.
+// outcomeOf converts a call's error to an outcome. The time limit is used only in the message for a timeout.
 func outcomeOf(err error, limit time.Duration) outcome {
 	if err == nil {
 		return outcome{verdict: accepted}

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// Destination has the settings for connecting, under the names of their flags. Paths are absolute, and an empty
-// field is not set.
+// Destination holds the connection settings. Each field is named after its flag. Paths are absolute. An empty field
+// means that the setting was not given.
 type Destination struct {
 	Addr      string `json:"addr,omitempty"`
 	Namespace string `json:"namespace,omitempty"`
@@ -34,7 +34,7 @@ func (d Destination) String() string {
 	return text
 }
 
-// Or returns d, with its unset settings filled in from the argument.
+// Or returns a copy of d in which each unset setting is taken from the argument.
 func (d Destination) Or(other Destination) Destination {
 	if d.KeyFile == "" && d.Key == "" {
 		d.KeyFile, d.Key = other.KeyFile, other.Key
@@ -45,7 +45,7 @@ func (d Destination) Or(other Destination) Destination {
 	return d
 }
 
-// Conflict names a setting in which a sender's destination differs from the outbox's, or returns "".
+// Conflict compares a sender's destination with the outbox's destination. It returns the name of a setting that differs, or "" if they agree.
 func (s Settings) Conflict(sender Destination) string {
 	if s.Inherited {
 		sender = sender.Or(s.Destination)
@@ -71,7 +71,7 @@ func (d Destination) effectiveNamespace() string {
 	return d.Namespace
 }
 
-// shareNode reports whether two lists of addresses have one in common, or are both empty.
+// shareNode reports whether two lists of addresses have an address in common, or are both empty.
 func shareNode(a, b string) bool {
 	others := strings.Split(b, ",")
 	return slices.ContainsFunc(strings.Split(a, ","), func(addr string) bool { return slices.Contains(others, addr) })

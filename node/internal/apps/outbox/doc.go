@@ -1,5 +1,5 @@
 // Package outbox keeps packets in a folder on the local disk, and sends them to a cluster in order and once.
-// docs/reference/outbox.md describes the files, and ADR 0048 the reasons.
+// docs/reference/outbox.md describes the files, and ADR 0048 explains the design.
 //
 // Any number of processes can store packets concurrently. [Outbox.Store] writes each packet to a file. While holding
 // the ledger's lock, it renames the file to the next packet number. The storing process then calls [Outbox.Start],

@@ -38,7 +38,7 @@ func NoteFailure(dir string, failure error) {
 // LastFailure returns the failure that was last noted in this outbox, or nil.
 func (o *Outbox) LastFailure() *Failure { return readFailure(o.path(failureFile)) }
 
-// HomelessFailure returns the last failure of this user's senders that no outbox could record, or nil.
+// HomelessFailure returns this user's last failure that could not be recorded in an outbox. It returns nil if there is none.
 func HomelessFailure() *Failure {
 	home, err := homeDir()
 	if err != nil {

@@ -104,7 +104,7 @@ func makeFolder(dir string) error {
 	return nil
 }
 
-// checkUnused refuses a folder that contains unrelated files, as with `--outbox .`, unless the folder is already an outbox.
+// checkUnused fails if the folder is not yet an outbox and contains unrelated files. This catches mistakes such as `--outbox .`.
 func (o *Outbox) checkUnused() error {
 	if _, err := o.readSettings(); !errors.Is(err, ErrNoOutbox) {
 		return err
@@ -143,7 +143,6 @@ func (o *Outbox) complete() error {
 	return nil
 }
 
-// mkdir creates a subfolder, unless it exists.
 func (o *Outbox) mkdir(name string) error {
 	if err := os.Mkdir(o.path(name), 0o700); errors.Is(err, fs.ErrExist) {
 		return nil
@@ -158,8 +157,8 @@ func (o *Outbox) path(names ...string) string {
 	return filepath.Join(o.Dir, filepath.Join(names...))
 }
 
-// permissions returns a mode with the given bits for the owner, and also for the group and others if they may write to
-// the folder. The umask is ignored, because one user's process sends and removes the packets of all users.
+// permissions returns a file mode that grants the given rights to the owner. The group and other users get the same rights if
+// they may write to the folder. The umask is ignored, because one user's process sends and removes the packets of all users.
 func (o *Outbox) permissions(rights fs.FileMode) fs.FileMode {
 	mode := rights << 6
 	if o.mode&0o020 != 0 {
@@ -177,7 +176,7 @@ func (o *Outbox) shared() bool {
 	return o.mode&fs.ModeSetgid != 0 && o.mode&0o020 != 0
 }
 
-// staging returns the options that write a new file in incomingDir first.
+// staging returns options for an atomic write whose temporary file is in incomingDir.
 func (o *Outbox) staging(mode fs.FileMode, durable bool) atomicfile.Options {
 	return atomicfile.Options{Mode: mode, IgnoreUmask: true, Temp: o.path(incomingDir, rand.Text()), Exclusive: true, NoSync: !durable}
 }

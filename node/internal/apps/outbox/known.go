@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// homeDir returns the folder with this user's files about outboxes.
+// homeDir returns the folder that stores information about this user's outboxes.
 func homeDir() (string, error) {
 	cache, err := os.UserCacheDir()
 	return filepath.Join(cache, "waystation", "outbox"), err
@@ -55,7 +55,7 @@ func (o *Outbox) AddGitDir(gitDir string) error {
 	return o.replace(path, []byte(gitDir), o.permissions(0o6), true)
 }
 
-// GitDirs returns the folders that AddGitDir has recorded, sorted. Some may no longer use this outbox.
+// GitDirs returns a sorted list of the folders that AddGitDir has recorded. Some of these repositories may no longer use this outbox.
 func (o *Outbox) GitDirs() (dirs []string) {
 	files, _ := os.ReadDir(o.path(gitDirsDir)) // most outboxes do not have this folder
 	for _, f := range files {
@@ -67,7 +67,7 @@ func (o *Outbox) GitDirs() (dirs []string) {
 	return dirs
 }
 
-// Known returns the folders of the outboxes that this user has set up or sent from, sorted.
+// Known returns a sorted list of the outbox folders that this user has set up or used for sending.
 func Known() []string {
 	dir, err := knownDir()
 	if err != nil {

@@ -41,7 +41,7 @@ func (u usage) minus(v usage) usage {
 }
 
 // update edits the ledger with the given function while holding the lock, and returns the new ledger. The edits are
-// written even if the function fails. They become durable with syncNumbers.
+// written even if the function fails. To make them durable, the caller must call syncNumbers.
 func (o *Outbox) update(change func(*ledger) error) (ledger, error) {
 	f, err := os.OpenFile(o.path(ledgerFile), os.O_RDWR, 0)
 	if err != nil {
@@ -103,7 +103,7 @@ func (o *Outbox) adoptOrphans(l *ledger) {
 	}
 }
 
-// recountIfEmpty corrects Used if no packet is waiting. Normally the sender recounts, but no sender starts for an empty queue.
+// recountIfEmpty corrects l.Used if no packet is waiting. Normally the sender recounts, but no sender starts for an empty queue.
 func (o *Outbox) recountIfEmpty(l *ledger) {
 	if waits, err := o.hasPackets(waitingDir); err == nil && !waits {
 		if aside, err := o.list(asideDir); err == nil {

@@ -25,8 +25,8 @@ import (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-// fakeNode stores the packets that its answer function accepts, and drops repeated positions. The tests of the command
-// line use real nodes.
+// fakeNode stores a packet if the test's answer function accepts it. It drops a packet whose producer position it has
+// already seen. The tests of the command line use real nodes instead.
 type fakeNode struct {
 	waystationv1.UnimplementedWaystationServer
 	addr string

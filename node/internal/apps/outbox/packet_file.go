@@ -23,7 +23,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A packet's file has packetMagic, the CRC-32C of the rest, and a CodePacket that begins with its repo_id.
+// A packet's file consists of packetMagic, a CRC-32C of the remaining bytes, and an encoded CodePacket whose first field is repo_id.
 const (
 	packetMagic = "WSO1"
 	headerBytes = len(packetMagic) + 4
@@ -41,12 +41,12 @@ type Packet struct {
 	// IfTooLarge is extra metadata for the case that the node refuses the content as too large. If IfTooLarge is not
 	// empty, the packet is then resent with these metadata and without content, instead of being set aside.
 	IfTooLarge map[string]string
-	// Producer replaces the random producer name, for a caller that may store an ordered packet again after a crash.
-	// No other packet may ever have the same name.
+	// If Producer is set, it replaces the random producer name. Set it if the same ordered packet may be stored again after
+	// a crash. The caller must never use the same name for another packet.
 	Producer string
 }
 
-// CheckPacket returns an error if p is invalid, so that every node would refuse it.
+// CheckPacket returns an error if p is invalid. Every node would refuse such a packet.
 func CheckPacket(p client.Packet) error {
 	_, err := encode(Packet{Packet: p})
 	return err
@@ -76,7 +76,7 @@ func encode(p Packet) ([]byte, error) {
 	return data, parsed.Validate(&limits)
 }
 
-// fieldsOf returns p as it will be sent, with a position or an id by which the node recognises a resend.
+// fieldsOf returns the fields to send for p. They include a producer position or a packet id, so that the node can recognise a resend.
 func fieldsOf(p Packet) *wire.PacketFields {
 	f := &wire.PacketFields{
 		RepoID: p.RepoID, Content: p.Content, Metadata: p.Metadata, PacketID: p.PacketID, Priority: uint8(p.Priority),
@@ -88,13 +88,13 @@ func fieldsOf(p Packet) *wire.PacketFields {
 	case !p.Unordered:
 		f.Producer, f.Epoch, f.Sequence = cmp.Or(p.Producer, rand.Text()), 1, 1
 	case p.PacketID == "" && !p.IDByContent:
-		// An unordered packet cannot have a position, so it gets an id. With Webhook, the node remembers the id for days, not an hour.
+		// An unordered packet cannot have a position, so it gets an id. If f.Webhook is set, the node remembers the id for days instead of an hour.
 		f.PacketID, f.Webhook = rand.Text(), true
 	}
 	return f
 }
 
-// readPacket returns the packet in a file with its IfTooLarge, or errDamaged.
+// readPacket reads a packet and its IfTooLarge metadata from a file. It returns errDamaged if the file is corrupt.
 func readPacket(path string) (p *waystationv1.CodePacket, ifTooLarge map[string]string, _ error) {
 	limits := wire.DefaultLimits()
 	data, err := readStart(path, headerBytes+limits.MessageBytes())
@@ -117,7 +117,7 @@ func readPacket(path string) (p *waystationv1.CodePacket, ifTooLarge map[string]
 	return p, other.GetMetadata(), nil
 }
 
-// peekRepo returns the repository of a file's packet without reading the rest, or "" if it cannot.
+// peekRepo reads only the repository's name from a packet's file. It returns "" if the name cannot be read.
 func peekRepo(path string) string {
 	data, err := readStart(path, headerBytes+wire.DefaultLimits().RepoID+3)
 	if err != nil || len(data) <= headerBytes {

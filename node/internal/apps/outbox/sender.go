@@ -23,7 +23,7 @@ const (
 	idlePollInterval = 250 * time.Millisecond
 )
 
-// ErrStopped is the error of a Serve or Flush that Stop has ended.
+// ErrStopped is returned by Serve and Flush if a call to Stop has interrupted them.
 var ErrStopped = errors.New("the sending was stopped by `outbox stop`")
 
 var (
@@ -131,7 +131,7 @@ func (s *sender) enqueue(e entry) {
 	q.packets = append(q.packets, e)
 }
 
-// poll writes this sender's progress to the folder, and reads the packets, settings and requests of other processes.
+// poll writes this sender's progress to the folder. It then checks for new packets, changed settings and requests from other processes.
 func (s *sender) poll() error {
 	if !s.outbox.ownsLock(s.lock) {
 		return errGone
@@ -199,7 +199,7 @@ func (s *sender) nextPoll() time.Duration {
 	return pollInterval
 }
 
-// launch starts a call for each ready repository, in turn and within the limits.
+// launch starts a call for one ready repository after another, until maxCalls or maxCallBytes is reached.
 func (s *sender) launch(ctx context.Context) {
 	for s.link != nil && len(s.ready) > 0 && s.inFlight.Packets < maxCalls && s.inFlight.Bytes < maxCallBytes {
 		q, l := s.ready[0], s.link

@@ -24,7 +24,7 @@ const (
 type Settings struct {
 	Version int `json:"version"`
 	Destination
-	// Inherited is true if a sender may omit destination settings, and then gets the outbox's settings. It is false if the
+	// If Inherited is true, a sender that omits a destination setting gets the outbox's value. Inherited is false if the
 	// first sender created the outbox implicitly. In that case, an omitted namespace means the default namespace.
 	Inherited bool `json:"inherited"`
 	// MaxPackets and MaxBytes limit the packets that wait or were set aside.

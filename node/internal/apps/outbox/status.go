@@ -25,7 +25,7 @@ type Status struct {
 	Unreachable bool   `json:"unreachable,omitempty"`
 	// LastFailure is the last error of a sender that cannot print errors, such as an agent's hook. It may be nil.
 	LastFailure *Failure `json:"last_failure,omitempty"`
-	// Repos has the repositories with waiting packets, and SetAside the packets that were refused. The oldest is first.
+	// Repos lists the repositories that have waiting packets. SetAside lists the refused packets. Both lists start with the oldest entry.
 	Repos    []*RepoStatus `json:"repos"`
 	SetAside []AsidePacket `json:"set_aside"`
 }

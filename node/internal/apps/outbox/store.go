@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/size"
 )
 
-// ErrFull means that packets would exceed an outbox's limits.
+// ErrFull means that storing the packets would exceed an outbox's limits.
 var ErrFull = errors.New("is full")
 
 // parallelWrites is how many files a call of Store syncs concurrently, so that one disk flush can cover several files.
@@ -104,7 +104,7 @@ func (o *Outbox) number(staged []string, first int64) error {
 	return nil
 }
 
-// abandonedAfter is the age at which a file in incomingDir counts as left behind by a killed process.
+// A file in incomingDir that is older than abandonedAfter is assumed to belong to a killed process.
 const abandonedAfter = 24 * time.Hour
 
 func (o *Outbox) removeAbandoned() {

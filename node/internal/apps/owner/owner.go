@@ -9,8 +9,8 @@ import (
 	"strconv"
 )
 
-// Become permanently switches the process to the owner of path, with that user's groups and home folder. It does
-// nothing unless the process runs as root, and path belongs to another user.
+// Become permanently switches the process to the owner of path. The process also gets that user's groups and home
+// folder. Become acts only if the process runs as root and the path belongs to another user.
 func Become(path string) (changed bool, _ error) {
 	uid, gid, _ := stat(path)
 	if uid <= 0 || os.Geteuid() != 0 {
@@ -44,7 +44,7 @@ func Name(path string) string {
 	return strconv.Itoa(uid)
 }
 
-// LocksOut reports whether the owner of the second folder cannot write to the first folder, because another user owns it.
+// LocksOut reports whether the owner of the second folder cannot write to the first folder, because the first folder belongs to another user.
 func LocksOut(dir, model string) bool {
 	uid, gid, mode := stat(dir)
 	wantUID, wantGID, _ := stat(model)
@@ -52,7 +52,7 @@ func LocksOut(dir, model string) bool {
 	return uid >= 0 && wantUID > 0 && uid != wantUID && !shared
 }
 
-// SharesOnlyByGroup reports whether dir is setgid and group-writable, and its owner is root or is not the current user.
+// SharesOnlyByGroup reports whether dir is setgid and group-writable, and belongs either to root or to a user other than the current user.
 func SharesOnlyByGroup(dir string) bool {
 	uid, _, mode := stat(dir)
 	return mode&os.ModeSetgid != 0 && mode&0o020 != 0 && (uid == 0 || uid != os.Geteuid())

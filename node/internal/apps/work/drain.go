@@ -24,9 +24,9 @@ const (
 	signalGrace = time.Second
 )
 
-// DrainThenKill returns two contexts. drain ends at the first signal, which lets running packets
-// finish. kill ends at the second and stops the commands too; they are in their own process groups
-// and would otherwise keep running without a lease. A third signal gets the default handling.
+// DrainThenKill returns two contexts. The first context ends at the first signal, and running packets may then finish.
+// The second context ends at the second signal, and stops the commands too. This is needed because the commands have
+// their own process groups, and would keep running without a lease. A third signal gets the default handling.
 func DrainThenKill(ctx context.Context, stderr io.Writer, draining string) (drain, kill context.Context, stop func()) {
 	drain, endDrain := context.WithCancel(ctx)
 	kill, endKill := context.WithCancel(ctx)

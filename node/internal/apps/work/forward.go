@@ -49,9 +49,9 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	fs.DurationVar(&p.Wait, add("connection-wait"), p.Wait, "let a request wait up to `DURATION` when all connections are busy")
 }
 
-// defaultForwardBreaker is the default of --breaker with --forward. It takes the load off a
-// service that is down. It exceeds a group's default number of attempts, so that a single bad
-// packet does not open the breaker.
+// defaultForwardBreaker is the default value of --breaker when --forward is given. The breaker reduces the load on a
+// service that is down. The value exceeds a group's default number of attempts, so that a single bad packet does not
+// open the breaker.
 const defaultForwardBreaker = 10
 
 // firstGivenFlag returns the name of a given flag that requires --forward, or "".
@@ -64,7 +64,7 @@ func (o *forwardOptions) firstGivenFlag(fs *pflag.FlagSet) string {
 	return ""
 }
 
-// run runs a worker that posts its packets.
+// run runs a worker that posts each packet to an HTTP service.
 func (o *forwardOptions) run(ctx context.Context, cmd *command.Invocation, work *options) (err error) {
 	o.config.Group, o.config.Timeout, o.config.HoldGroup, o.config.StreamOutput = work.group, work.timeout, work.holdGroup, work.streamOutput
 	o.config.WholeAnswers = !cmd.Changed("max-result")

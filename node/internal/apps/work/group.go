@@ -57,8 +57,8 @@ func warnUnknownVariant(ctx context.Context, cmd *command.Invocation, group, var
 }
 
 // checkLevelForWork warns at startup about flags that need a higher feature level, because a worker does not raise the
-// level. For --then-kind it returns an error, because each packet would be processed repeatedly. A failed call is
-// ignored here, because the worker reports the problem later.
+// level. If the flag is --then-kind, it returns an error instead, because each packet would be processed repeatedly. A
+// failed call to the node is ignored here, because the worker reports the problem later.
 func (o *options) checkLevelForWork(ctx context.Context, cmd *command.Invocation) error {
 	if o.thenKind == "" && !o.streamOutput && !o.holdGroup {
 		return nil

@@ -14,8 +14,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// MaxResultBytes is how much of a command's standard output is kept as the result. It is the node's
-// limit.
+// MaxResultBytes is how much of a command's standard output is kept as the result. It equals the node's limit for a result.
 const MaxResultBytes = 1 << 20
 
 // resultBuffer keeps the start of a command's standard output as its packet's result.
@@ -86,7 +85,7 @@ func publishNext(d *client.Delivery, kind string, output []byte, truncated bool)
 	return d.Then(client.Packet{Kind: kind, Content: output, Metadata: metadata, Priority: d.Priority, Traceparent: d.ChildTraceparent()})
 }
 
-// stderrBuffer keeps the first and the last maxErrorBytes that are written to it.
+// stderrBuffer keeps the first and the last maxErrorBytes bytes that are written to it.
 type stderrBuffer struct {
 	mu   sync.Mutex
 	ends []byte

@@ -46,8 +46,8 @@ func (r *Remaining) add(x Remaining) {
 // are shorter.
 const minNoticedDelay = 10 * time.Second
 
-// DelayNotice describes the waiting packets if the next delayed one is at least minNoticedDelay
-// away. Otherwise it returns "".
+// DelayNotice returns a message about the waiting packets. It returns "" unless the next delayed packet must still wait
+// for at least minNoticedDelay.
 func (r *Remaining) DelayNotice(now time.Time) string {
 	if r.nextReady.Sub(now) < minNoticedDelay {
 		return ""
@@ -133,8 +133,8 @@ func RemainingInCluster(ctx context.Context, c *client.Client, group string) (Re
 	return sum, err
 }
 
-// remainingOnNodes sums a group's remaining work over the nodes that are not down. If a request fails,
-// sum omits that node, and failedNode names the first node that failed.
+// remainingOnNodes sums a group's remaining work over the nodes that are not down. If a request fails, the sum covers
+// only the other nodes, and failedNode is the first node that failed.
 //
 // It uses both the nodes' metrics and the group's counts from the API. The metrics are needed to distinguish blocked from ready
 // packets, and for older nodes, which have no counts. The counts are needed because the metrics cannot be read through a load balancer.

@@ -35,10 +35,10 @@ type commandRunner struct {
 // errTimedOut ends the context of a command that exceeds --timeout.
 var errTimedOut = errors.New("timed out")
 
-// handle runs the command on one packet. The exit code decides the settlement: 0 is done, 65 is dead, and any other
-// code is a retry. No attempt is counted if the command exits with the code of --later-exit, cannot be started, or
-// fails during the worker's shutdown, which may have interrupted it. A command that cannot be started also stops the
-// worker.
+// handle runs the command on one packet. The exit code decides the settlement: 0 means done, 65 makes the packet a dead
+// letter, and any other code causes a retry. No attempt is counted if the command exits with the code of --later-exit,
+// cannot be started, or fails during the worker's shutdown, which may have interrupted it. A command that cannot be
+// started also stops the worker.
 func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error {
 	env, err := r.environment(d)
 	if err != nil {
@@ -72,7 +72,7 @@ func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error 
 	return r.failure(lease, d, err, report.retryAfter)
 }
 
-// run runs the command until it exits, or is stopped together with its children.
+// run runs the command and waits for it to exit. If the command must be stopped, its child processes are stopped too.
 func (r *commandRunner) run(ctx context.Context, d *client.Delivery, env []string, stdout, stderr io.Writer) (*exec.Cmd, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

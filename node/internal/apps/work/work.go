@@ -31,8 +31,8 @@ const (
 	// killAfter is how long a canceled command may take to exit, and how long its output may stay
 	// open after it has exited.
 	killAfter = 5 * time.Second
-	// maxErrorBytes is how much of a command's standard error is kept. With the exit status, it fits
-	// into a settlement's error.
+	// maxErrorBytes is how much of a command's standard error is kept. This text and the exit status together fit into a
+	// settlement's error message.
 	maxErrorBytes = 2 << 10
 )
 
@@ -123,7 +123,7 @@ type workerControl struct {
 }
 
 // run connects, and works until the first signal or until the handler stops the worker. After a signal, running
-// packets have until --drain-timeout or the second signal to finish.
+// handlers may continue until --drain-timeout expires or a second signal arrives.
 func (o *options) run(ctx context.Context, cmd *command.Invocation, newHandler func(workerControl) (client.Handler, []client.WorkOption)) error {
 	notice := fmt.Sprintf("draining: running packets have %v to finish (--drain-timeout); another signal stops them now", o.drainTimeout)
 	drain, kill, stop := DrainThenKill(ctx, cmd.Err, notice)

@@ -7,8 +7,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Deletions describes the stored packets that an update of a namespace's settings would remove immediately. It reads
-// the current settings from the cluster only if the update could remove packets.
+// Deletions describes the stored packets that would be removed immediately if a namespace's settings were updated. It
+// reads the current settings from the cluster only if the update could remove packets.
 func Deletions(ctx context.Context, client waystationv1.WaystationClient, name string, update *waystationv1.NamespaceSettings) (list []string, err error) {
 	if update.GetKeep() == nil && update.GetRetention() == nil {
 		return nil, nil

@@ -1,9 +1,8 @@
 // Package apply makes a cluster's namespaces, groups, schedules and preferred zones match a YAML file. It
 // uses only the public API.
 //
-// [Parse] reads the file, [NewPlan] compares it with the cluster and has the cluster validate every
-// setting, and [Plan.Apply] makes the changes. Only the last step changes anything. Nothing is ever
-// deleted.
+// [Parse] reads the file. [NewPlan] compares the file with the cluster, and asks the cluster to validate every setting.
+// [Plan.Apply] makes the changes. Only the last step changes anything. Nothing is ever deleted.
 package apply
 
 import (
@@ -27,7 +26,7 @@ const MaxFileBytes = 16 << 20
 // File is the state that a file asks for.
 type File struct {
 	name       string
-	zones      *wantedZones // nil leaves the cluster's preferred zones unchanged
+	zones      *wantedZones // if nil, the cluster's preferred zones stay unchanged
 	namespaces []*wantedNamespace
 }
 

@@ -61,7 +61,7 @@ type Plan struct {
 	Unchanged int
 	// NotInFile lists the other groups and schedules of the file's namespaces.
 	NotInFile []Object
-	// Warnings describe the stored packets that the changes remove, and preferred zones without nodes.
+	// Warnings tell the user if the changes would remove stored packets, or if a preferred zone has no nodes.
 	Warnings []string
 }
 

@@ -26,7 +26,7 @@ type cluster struct {
 	nodes        [3]*node
 }
 
-// node is the state of one demo node, which is kept across restarts. Goroutines other than Run's may read only the ready and address fields.
+// node is the state of one demo node, and is kept across restarts. Outside the goroutine of Run, only `ready` and the address fields may be read.
 type node struct {
 	number                   int
 	name                     string
@@ -109,7 +109,7 @@ func (c *cluster) start(n *node) (err error) {
 	return nil
 }
 
-// addresses returns the nodes' gRPC addresses, as --addr takes them.
+// addresses returns the nodes' gRPC addresses in the format of --addr.
 func (c *cluster) addresses() string { return c.list(func(n *node) string { return n.grpc }) }
 
 func (c *cluster) list(address func(*node) string) string {
@@ -154,7 +154,7 @@ func (n *node) kill() {
 	}
 }
 
-// request sends a request with a JSON body, and returns an error unless the answer is 200.
+// request sends a request with a JSON body, and returns an error unless the response has status 200.
 func request(ctx context.Context, method, url, body string) error {
 	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {

@@ -2,12 +2,12 @@
 //
 // Run, in demo.go, owns the nodes. Only its loop starts and kills them, in response to the user's input. The other parts run concurrently:
 //
-//   - cluster.go has the nodes. process.go ties their processes to the life of the demo, from both sides.
-//   - proxy.go serves the console's address, from any node that is up.
+//   - cluster.go manages the nodes. process.go ensures that their processes end when the demo ends.
+//   - proxy.go forwards requests for the console to any node that is up.
 //   - senders.go publishes the packets of samples.go, and workers.go processes them.
-//   - ledger.go counts receipts against processed packets, and asks the cluster about the difference.
+//   - ledger.go compares the receipts with the processed packets, and looks up the unprocessed packets in the cluster.
 //
-// The demo reaches its nodes only through the public API, and is unknown to the machine's other nodes and commands.
+// The demo reaches its nodes only through the public API. Other nodes and commands on the machine do not discover them.
 package demo
 
 import (
@@ -25,7 +25,7 @@ import (
 
 const (
 	startTimeout = 2 * time.Minute
-	// downtime is how long a killed node stays down, unless the user has killed it by its number.
+	// downtime is how long a killed node stays down. It does not apply if the user chose the node by typing its number.
 	downtime = 10 * time.Second
 	tick     = 250 * time.Millisecond
 )
@@ -46,7 +46,7 @@ type demo struct {
 	screen  *screen
 	ledger  *ledger
 	fault   *fault
-	victim  int // the index of the node that Enter kills next
+	victim  int // the index of the node that is killed when the user next presses Enter
 }
 
 // Run runs the demo until ctx ends or the user quits. It then kills the nodes, and removes their folder.

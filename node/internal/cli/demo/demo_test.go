@@ -114,7 +114,7 @@ func (r *running) endsCleanly(s os.Signal) {
 	}
 }
 
-// call returns the status and the body of an answer, or 0 and the error.
+// call sends an HTTP request, and returns the response's status and body. If the request fails, it returns 0 and the error text.
 func call(method, url, body string, header ...string) (int, string) {
 	req := testkit.Must(http.NewRequest(method, url, strings.NewReader(body)))
 	req.Close = true

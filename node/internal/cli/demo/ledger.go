@@ -48,7 +48,7 @@ type openPacket struct {
 
 func newLedger() *ledger { return &ledger{open: make(map[string]openPacket)} }
 
-// begin returns the id of a new packet, or false if the repository has too many open ones.
+// begin registers a new packet and returns its id. It returns false if the repository already has maxOpen unfinished packets.
 func (l *ledger) begin(repo string) (id string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,7 +67,7 @@ func (l *ledger) begin(repo string) (id string, ok bool) {
 	return id, true
 }
 
-// refused forgets a packet that got no receipt.
+// refused removes a packet from the ledger when the packet got no receipt.
 func (l *ledger) refused(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -63,7 +63,7 @@ func (p *process) kill() {
 	<-p.done
 }
 
-// lastWords says why a process has ended: its exit status and, after a failure, its last line.
+// lastWords describes why a process has ended. It returns the exit status, and appends the last log line if the process failed.
 func (p *process) lastWords() string {
 	log := bytes.TrimSpace(p.log)
 	if p.cmd.ProcessState.Success() || len(log) == 0 {
@@ -82,8 +82,8 @@ func (t *logTail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// ServeNode runs a node with the given function until the input, a pipe from the demo, closes. A closed pipe means that
-// the demo was killed before it could clean up, so each node deletes the demo's folder.
+// ServeNode runs a node by calling the given function. The node stops when the input closes. The input is a pipe from the
+// demo. A closed pipe means that the demo was killed before it could clean up, so each node deletes the demo's folder.
 func ServeNode(ctx context.Context, in io.Reader, dir string, serve func(context.Context) error) error {
 	signal.Ignore(syscall.SIGPIPE) // writing the log must not kill the node after the demo has closed the stderr pipe
 	orphaned, orphan := context.WithCancel(ctx)

@@ -47,8 +47,8 @@ func loadSamples() (s samples) {
 	return s
 }
 
-// diffsOf returns a sample diff for each function of a file. The new side is the real code. The old side is a generated
-// version that has no comments, does not wrap errors, and ignores its context.
+// diffsOf returns a sample diff for each function of a file. The diff's new version is the real code. Its old version
+// is generated code that has no comments, does not wrap errors, and ignores its context.
 func diffsOf(file sample) (diffs []sample) {
 	earlier := strings.NewReplacer(": %w", ": %v", "(ctx, ", "(context.TODO(), ")
 	start := 1

@@ -59,7 +59,7 @@ func newScreen(out io.Writer, asJSON bool) *screen {
 	return s
 }
 
-// print writes one line. It encodes the value with --output json, and prints the text otherwise.
+// print writes one line. If --output json was given, the line is the encoded value. Otherwise the line is the text.
 func (s *screen) print(value any, text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,8 +125,8 @@ func (s *screen) show(now status) {
 // showLast prints the final status as a normal line, which is not overwritten.
 func (s *screen) showLast(now status) { s.print(now, now.String()) }
 
-// readLines returns the lines of in, without surrounding space. The channel stays open at the end of the input.
-// A read cannot be interrupted, so the goroutine may last until the process exits.
+// readLines sends each input line to the returned channel, after trimming white space. The channel stays open at the
+// end of the input. A read cannot be interrupted, so the goroutine may last until the process exits.
 func readLines(ctx context.Context, in io.Reader) <-chan string {
 	allowBackgroundReads()
 	lines := make(chan string)

@@ -111,7 +111,7 @@ func (f *fault) check(d *client.Delivery) (fails, mended bool) {
 	return false, false
 }
 
-// review writes its remarks on a diff word by word, as a language model would.
+// review writes comments about a diff. It writes one word at a time, as a language model would.
 func review(ctx context.Context, d *client.Delivery) error {
 	text := remarksOn(d)
 	for word := range strings.SplitAfterSeq(text, " ") {
