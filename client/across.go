@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// AcrossHandler processes packets of different repositories together. It returns a slice with one error per
-// packet, or nil if all packets are done. Each error settles its packet, like the error of a [Handler]. If err
-// is not nil, err settles all packets instead. The handler may keep or change the batch.
+// AcrossHandler processes packets of different repositories together. It returns a slice with one error per packet,
+// or nil if all packets are done. Each error settles its packet, like the error of a [Handler]. If the second
+// result, err, is not nil, then every packet is settled with err instead. The handler may keep or change the batch.
 //
-// ctx ends once the contexts of all packets have ended. After a panic the handler is called again with each half
-// of the batch, and so on, so that only a packet that panics alone is charged an attempt.
+// ctx ends once the contexts of all packets have ended. After a panic the handler is called again with each half of the
+// batch, and so on. A packet is charged an attempt only if the handler panics on a batch that contains no other packet.
 type AcrossHandler func(ctx context.Context, batch []*Delivery) (each []error, err error)
 
-// WorkAcross is like [Client.Work], but passes a batch of packets to each handler call. The size argument limits the batch.
-// A batch has at most one packet of a repository, so each repository stays in order; see Packet.Unordered for requests that
-// need no order. A batch starts when it is full, or when the given wait time has passed since its first packet arrived.
-// Leases are renewed meanwhile. When ctx ends, the packets of a batch that has not started return to the relay, uncharged.
+// WorkAcross is like [Client.Work], but passes a batch of packets to each handler call. The size argument limits the number of packets
+// in a batch. A batch has at most one packet of a repository, so each repository stays in order; see Packet.Unordered for requests that
+// need no order. A batch starts when it is full, or when the given wait time has passed since its first packet arrived. Leases are
+// renewed meanwhile. When ctx ends, the packets of a batch that has not started return to the relay, and are not charged an attempt.
 //
-// [WithConcurrency] and [WithAdaptiveConcurrency] count batches, and the default is 1. All other options count
-// packets. [WithPacketTimeout] includes the wait.
+// The limits of [WithConcurrency] and [WithAdaptiveConcurrency] are numbers of batches, and the default is one batch.
+// All other options count packets. [WithPacketTimeout] includes the time that a packet waits for its batch to start.
 func (c *Client) WorkAcross(ctx context.Context, group string, size int, wait time.Duration, h AcrossHandler, opts ...WorkOption) error {
 	switch {
 	case h == nil:
@@ -36,7 +36,7 @@ func (c *Client) WorkAcross(ctx context.Context, group string, size int, wait ti
 	}
 	b := &batcher{ctx: ctx, handler: h, size: size, wait: wait, filling: make(chan struct{}, 1), arrivals: make(chan *batchMember)}
 	inPackets := func(c *workConfig) {
-		if c.batchWait = wait; c.concurrency > 0 { // Work rejects other values later
+		if c.batchWait = wait; c.concurrency > 0 { // if the concurrency is not positive, Work returns an error later
 			b.slots = make(chan struct{}, c.concurrency)
 			c.concurrency, c.minConcurrency = c.concurrency*size, c.minConcurrency*size
 		}
@@ -99,7 +99,7 @@ func (b *batcher) join(ctx context.Context, d *Delivery) error {
 	return m.err
 }
 
-// whyNotStart returns the error for a packet that must not reach the handler any more, or nil.
+// whyNotStart returns an error if the packet must no longer be passed to the handler. Otherwise it returns nil.
 func (b *batcher) whyNotStart(m *batchMember) error {
 	switch hold := b.hold.Load(); {
 	case m.ctx.Err() != nil:
@@ -112,7 +112,7 @@ func (b *batcher) whyNotStart(m *batchMember) error {
 	return nil
 }
 
-// unstartedError marks a packet that never reached the handler, and so does not count against its group's limits.
+// unstartedError marks a packet that never reached the handler. Such a packet does not count against its group's limits.
 type unstartedError struct{ error }
 
 func (e unstartedError) Unwrap() error { return e.error }
@@ -174,7 +174,7 @@ func (b *batcher) run(members []*batchMember) {
 	b.call(ctx, starting)
 }
 
-// call passes members to the handler, and records the error of each.
+// call passes the members' packets to the handler, and stores each packet's error in its batchMember.
 func (b *batcher) call(ctx context.Context, members []*batchMember) {
 	each, panicked, err := b.callWithRecover(ctx, members)
 	if panicked && len(members) > 1 && ctx.Err() == nil {

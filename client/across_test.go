@@ -37,7 +37,7 @@ func (s *scriptedClient) across(h AcrossHandler, opts ...WorkOption) *acrossWork
 	return w
 }
 
-// settled checks the settlements since the last call, in the order of their repositories.
+// settled checks the settlements that the worker has sent since the last check. It compares them in the order of their repositories.
 func (w *acrossWorker) settled(want ...string) {
 	w.t.Helper()
 	elapse(maxCoalesceDelay)

@@ -23,7 +23,7 @@ type Backlog struct {
 	// LimitedBy names the limit that stops the delivery of ready packets: "held", "rate_limit", "budget" or
 	// "max_in_flight". It is empty if no limit is reached.
 	LimitedBy string
-	// HeldUntil is the end of a hold (see [HoldGroup]); zero if there is none.
+	// HeldUntil is the time at which the group's hold ends (see [HoldGroup]). It is zero if the group is not held.
 	HeldUntil time.Time
 }
 

@@ -32,15 +32,15 @@ type CircuitBreaker struct {
 // WithCircuitBreaker pauses the worker when its handler keeps failing. This takes load off a
 // service that is down, and keeps packets from using up their attempts.
 //
-// While the breaker is open, the worker requests no packets. Once its running handlers have
-// returned, it returns the packets that it holds, and none is charged an attempt. After the rest
-// period it takes one packet. If that succeeds, it ramps up as with [WithSlowStart]. The failures that
-// open the breaker, and failed trials, are charged unless the handler returns [Uncharged].
+// While the breaker is open, the worker requests no packets. Once its running handlers have returned,
+// it returns the packets that it holds, and none is charged an attempt. After the rest period it takes
+// one packet. If that trial packet succeeds, the worker ramps up as with [WithSlowStart]. Failed trials
+// and the failures that open the breaker count as attempts, unless the handler returns [Uncharged].
 //
-// With [WithFallback] the worker continues instead, and passes packets straight to the fallback
-// while the breaker is open. If the fallback also fails b.Failures times in a row, the worker
-// pauses, and the fallback gets one more try each time the breaker is half-open. Trial packets
-// always go to the handler. A packet that only the fallback has failed is not charged an attempt.
+// With [WithFallback] the worker continues instead, and passes packets straight to the fallback while
+// the breaker is open. If the fallback also fails b.Failures times in a row, the worker pauses, and
+// the fallback gets one more try each time the breaker is half-open. Trial packets always go to the
+// handler. If a packet skips the handler and then fails in the fallback, it is not charged an attempt.
 //
 // Only the handler's errors open the breaker. Errors after a lost lease or a drain timeout are
 // ignored, and so are those from [HoldGroup]. Observer.OnBreaker reports each change of state.

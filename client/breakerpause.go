@@ -28,7 +28,7 @@ func (w *worker) pausedFor() time.Duration {
 	return w.breaker.openFor()
 }
 
-// breakerOpenMs returns WorkRequest.breaker_open_ms. It is 0 for a draining worker, because that worker will not resume.
+// breakerOpenMs returns the value for WorkRequest.breaker_open_ms. It is 0 for a draining worker, because that worker will not resume.
 func (w *worker) breakerOpenMs() uint32 {
 	if w.draining {
 		return 0

@@ -48,12 +48,12 @@ type PacketResult struct {
 	Kept bool
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt time.Time
-	// Reason, Attempts and LastError explain a dead letter, as in [DeadLetter]. With [ResultCancelled], Reason is
-	// "purged", "skipped" or "discarded" if the packet was removed from this group only.
+	// Reason, Attempts and LastError explain a dead letter, as in [DeadLetter]. If State is [ResultCancelled]
+	// and the packet was removed from this group only, then Reason is "purged", "skipped" or "discarded".
 	Reason    string
 	Attempts  uint32
 	LastError string
-	// SupersededBy is the sequence of the replacing packet, if State is [ResultSuperseded].
+	// If State is [ResultSuperseded], SupersededBy is the sequence of the packet that has replaced this packet.
 	SupersededBy uint64
 }
 
@@ -75,7 +75,7 @@ func (x *PacketResult) Err() error {
 // but has no result. To read the later packet's result, pass SupersededBy to [Client.Result] or [Client.Follow].
 type SupersededError struct{ PacketResult }
 
-// Error names the packet and its successor.
+// Error returns a message that names the packet and the later packet that has replaced it.
 func (e *SupersededError) Error() string {
 	return fmt.Sprintf("packet %d of %s was superseded by packet %d", e.Sequence, e.RepoID, e.SupersededBy)
 }
@@ -102,10 +102,10 @@ const maxWaitPerRequest = 20 * time.Second
 //
 // Any process may repeat a call with the same PacketID. The packet then does not run again, and
 // Call returns the stored result, which is kept for the group's ResultTTL. If p has neither
-// PacketID nor IDByContent, Call uses a random one.
+// PacketID nor IDByContent, Call uses a random id.
 //
-// If ctx ends first, the packet may or may not have been published, and it still runs if it was.
-// Repeat the call with the same PacketID, or use [Client.ResultID].
+// If ctx ends first, the packet may or may not have been published. If it was published, a worker
+// still processes it. Repeat the call with the same PacketID, or use [Client.ResultID].
 //
 // Call sends no producer position, so its packet is not ordered with packets that [Client.Publish]
 // has in flight for the same repository.
@@ -178,7 +178,7 @@ func (x *PacketResult) storedRepo(repo string) string {
 	return repo
 }
 
-// withReceiptOf copies the fields that only the first answer of a call has, and returns x.
+// withReceiptOf copies PacketID and ContentDiffers to x, because only the first answer of a call contains them. It returns x.
 func (x *PacketResult) withReceiptOf(first *PacketResult) *PacketResult {
 	x.PacketID, x.ContentDiffers = first.PacketID, first.ContentDiffers
 	return x

@@ -8,8 +8,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// CancelledError is the error of [Client.Call] when the packet is cancelled, or when a purge, a seek or a
-// discard removes it from the group. Reason then names that operation.
+// CancelledError is the error of [Client.Call] when the packet is cancelled, or when a purge, a seek
+// or a discard removes it from the group. In the second case, the Reason field names the operation.
 type CancelledError struct{ PacketResult }
 
 // Error names the packet.
@@ -54,8 +54,8 @@ func (c *Client) CancelIDInGroup(ctx context.Context, repo, packetID, group stri
 	return c.cancelInGroup(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID, Group: group})
 }
 
-// cancelInGroup cancels a packet in one group. It fails if the group name is empty, or if an older node would
-// ignore the name, because the packet would then be cancelled for all groups.
+// cancelInGroup cancels a packet in one group. It fails if the group name is empty, or if an older
+// node would ignore the name. In both cases the request would cancel the packet for all groups.
 func (c *Client) cancelInGroup(ctx context.Context, req *waystationv1.CancelPacketRequest) (*Cancellation, error) {
 	err := invalidArgument("group", "is empty: name a group, or use Cancel for all groups")
 	if req.GetGroup() != "" {

@@ -9,19 +9,19 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// WithCompression compresses contents of at least minBytes with zstd, if that saves an eighth or
-// more. Packets that already have a ContentEncoding are sent unchanged. The content limit of 8 MiB
-// applies after compression. Workers receive the compressed content and call [Delivery.Decoded], which
-// refuses to produce more than 64 MiB. So do not publish larger contents unless your workers decode them.
+// WithCompression compresses a packet's content with zstd if the content has at least minBytes bytes and
+// shrinks by an eighth or more. Packets that already have a ContentEncoding are sent unchanged. The content
+// limit of 8 MiB applies after compression. Workers receive the compressed content and call [Delivery.Decoded],
+// which refuses to produce more than 64 MiB. So do not publish larger contents unless your workers decode them.
 //
-// Without this option, the client and the nodes compress with S2, which is transparent to workers. zstd saves
-// more, at about three times the cost. A content is never compressed twice.
+// Without this option, the client and the nodes compress with S2, which is transparent to workers. zstd
+// saves more space than S2, but takes about three times as long. A content is never compressed twice.
 //
 // Compression runs in the publishing goroutine. For Go source it takes 5 to 6 µs per KiB on one
 // core, and shrinks 4 KiB to 46 % and 256 KiB to 33 % (BenchmarkCompression).
 //
-// The relay compares duplicates by the bytes that were sent. A compressed and an uncompressed copy
-// with the same packet id therefore set Receipt.ContentDiffers.
+// The relay compares duplicates by the bytes that were sent. So if you send a compressed and an
+// uncompressed copy with the same packet id, Receipt.ContentDiffers is true.
 func WithCompression(minBytes int) Option { return func(c *config) { c.compressFrom = minBytes } }
 
 // newEncoder is not called until a client first compresses a packet, because an encoder takes several MiB.

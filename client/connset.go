@@ -28,12 +28,12 @@ import (
 // target, or a nearer node, and move to the next target after a failure. A publisher uses any of the
 // connections.
 //
-// Sets share no connections, because all streams of one TCP connection contend for its lock and its
-// writer.
+// Each connSet has its own connections, because all streams of one TCP connection contend for its
+// lock and its writer.
 type connSet struct {
 	seeds []string // the addresses that were passed to Dial
 	opts  []grpc.DialOption
-	nodes *nearby.Monitor // shared by all sets
+	nodes *nearby.Monitor // all connSets of a client share this monitor
 
 	namespace string
 	transport func(addr string) grpc.DialOption
@@ -75,7 +75,7 @@ func newConnSets(list string, cfg *config, pool *codec.Pool) ([]*connSet, error)
 	return connSets, nil
 }
 
-// probeOptions returns the options of a connection on which the node at addr is probed.
+// probeOptions returns the dial options for the connection that probes the node at addr.
 func (c *config) probeOptions(addr string) []grpc.DialOption {
 	opts := []grpc.DialOption{c.transportOption(addr)}
 	if c.dialer != nil {
@@ -86,8 +86,8 @@ func (c *config) probeOptions(addr string) []grpc.DialOption {
 
 // dialOptions returns the options of all connections except probes. Buffers of 128 KiB and large
 // flow-control windows make publishing 8 to 10 % faster. A window of 16 MiB lets deliveries fill 1
-// Gbit/s at a round trip of 130 ms. gRPC's default back-off, up to 2 min, would hide a restarted node,
-// so it is shortened and RetryPolicy paces the retries instead.
+// Gbit/s at a round trip of 130 ms. gRPC's back-off is shortened, because by default it can take 2
+// min to notice a restarted node. RetryPolicy paces the retries instead.
 func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 	const buffer, window = 128 << 10, 16 << 20
 	opts := []grpc.DialOption{

@@ -64,9 +64,9 @@ func withAccess(change func(*credential.Config)) Option {
 	}
 }
 
-// LoadTLS returns a configuration for [WithTLS] from PEM files. caFile has the CAs that the client
-// trusts; if caFile is empty, the client trusts the system's CAs. certFile and keyFile are a client
-// certificate, or both empty. These two files are read again for each connection; caFile is read once.
+// LoadTLS returns a configuration for [WithTLS] from PEM files. caFile has the CAs that the client trusts; if caFile
+// is empty, the client trusts the system's CAs. certFile and keyFile contain a client certificate and its key. Leave
+// both empty to use no certificate. These two files are read again for each connection; caFile is read once.
 func LoadTLS(caFile, certFile, keyFile string) (*tls.Config, error) {
 	return credential.LoadTLS(caFile, certFile, keyFile)
 }

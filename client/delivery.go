@@ -51,12 +51,12 @@ type Delivery struct {
 	FirstSequence uint64
 	// Cost is the sender's estimate from Packet.Cost. A cost of 0 counts as 1.
 	Cost uint32
-	// Depth is 0 for a packet from a sender. A packet from [Delivery.Then] has its parent's depth plus 1.
+	// Depth is 0 if a sender has published the packet. If [Delivery.Then] has published it, Depth is the depth of the parent packet plus 1.
 	Depth uint32
 	// Origin and Root have the same meaning as in [Packet].
 	Origin, Root string
-	// Superseded counts the packets that this one replaces (see GroupSettings.NewestBy), and
-	// SupersededMetadata is the metadata of the oldest of them.
+	// Superseded is the number of earlier packets that this packet replaces (see
+	// GroupSettings.NewestBy). SupersededMetadata is the metadata of the oldest replaced packet.
 	Superseded         uint64
 	SupersededMetadata map[string]string
 
@@ -86,9 +86,9 @@ func (r *reply) discard() { r.result, r.next = nil, nil }
 // unordered packet: see Packet.Unordered.
 func (d *Delivery) BaseRepoID() string { return wire.BaseRepo(d.RepoID) }
 
-// SetCost reports how much of the group's budget the attempt has really used. The cost counts even if
-// the handler fails. The difference from Delivery.Cost is charged or refunded; 0 refunds everything.
-// SetCost is not safe for concurrent use.
+// SetCost reports how much of the group's budget the attempt has really used. The cost counts even
+// if the handler fails. The difference from Delivery.Cost is charged or refunded. A cost of 0
+// refunds the whole charge. SetCost is not safe for concurrent use.
 func (d *Delivery) SetCost(cost uint32) { d.cost = &cost }
 
 // SetResult sets the result that the relay stores with the packet if the handler returns nil.
@@ -102,17 +102,17 @@ func (d *Delivery) SetResult(result []byte) { d.result = result }
 // handlers.
 func (d *Delivery) Result() []byte { return d.result }
 
-// Handler processes one packet. Returning nil settles the packet as done. An error from [Dead]
-// makes it a dead letter. Any other error, or a panic, has it retried after the group's back-off.
+// Handler processes one packet. Returning nil settles the packet as done. An error from [Dead] makes it
+// a dead letter. After any other error or a panic, the packet is retried after the group's back-off.
 //
-// ctx ends when the lease is lost (cause [ErrLeaseLost], or an error that wraps [ErrLeaseRevoked]
-// after a cancel, seek, purge or a successor) and when a drain times out (cause
-// [ErrDrainTimeout]). It does not end with the context of [Client.Work], so that a running handler
-// can finish.
+// ctx ends when the lease is lost or a drain times out. Its cause is then [ErrLeaseLost] or
+// [ErrDrainTimeout]. If a cancel, a seek, a purge or a superseding packet has ended the lease, the
+// cause wraps [ErrLeaseRevoked]. ctx does not end when the context of [Client.Work] ends, so that a
+// running handler can finish.
 //
-// If a handler is interrupted because Work is ending, its packet returns to the relay and is not
-// charged an attempt. A handler counts as interrupted if it returns any error but Dead after the
-// drain timed out, or an error that wraps [context.Canceled] after Work's context ended.
+// If a handler is interrupted because Work is ending, its packet returns to the relay and is not charged an
+// attempt. A handler counts as interrupted if it returns any error except Dead after the drain timed out. It
+// also counts as interrupted if it returns an error that wraps [context.Canceled] after Work's context ended.
 type Handler func(ctx context.Context, d *Delivery) error
 
 type deadError struct{ error }

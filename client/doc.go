@@ -3,8 +3,7 @@
 //
 // A [Packet] is one message. Its repository is its ordering key, like a message group in SQS or a
 // key in Kafka. A consumer group is a named set of workers that together process every packet, or
-// those that its filter takes.
-// docs/glossary.md defines the other terms.
+// every packet that matches the group's filter. docs/glossary.md defines the other terms.
 //
 //	c, err := client.Dial(ctx, "node1:7400,node2:7400,node3:7400")
 //	if err != nil {
@@ -36,8 +35,8 @@
 //   - [Client.Call] publishes a packet and waits for a worker's result.
 //
 // A [Receipt] means that the packet is synced to disk on a majority of its partition's replicas.
-// Until then the client keeps the packet, and resends it after a refusal for load or a lost
-// connection. [WithWindow] limits how many packets may wait, and [WithRetry] sets the delays.
+// Until then the client keeps the packet, and resends it if the relay is overloaded or the connection
+// is lost. [WithWindow] limits how many packets may wait, and [WithRetry] sets the delays.
 //
 // Except with Call, the client numbers the packets that it sends to each repository. The relay
 // therefore stores them in the order of the calls, and each only once, in spite of pipelining,
@@ -93,13 +92,13 @@
 // while one node is down. The client discovers the other nodes by itself. Behind a NAT, list all
 // nodes, because the addresses that they advertise are not reachable.
 //
-// The client measures the round trip to each node. Calls and workers use the near nodes, whatever the
-// order of the addresses. If those fail or fall silent, the client switches to the others within about
-// 1.5 s, and returns when they are back. Workers keep their leases through such a move.
+// The client measures the round trip to each node. Calls and workers use the near nodes, whatever the order
+// of the addresses. If the near nodes fail or stop answering, the client switches to other nodes within
+// about 1.5 s. It switches back when the near nodes recover. Workers keep their leases through such a move.
 //
 // The client sends each packet directly to the leader of its partition. That saves a hop, and the
 // failure of another node does not delay the packet. When the leader changes, the client waits up
-// to 150 ms and two round trips for outstanding answers, and then switches. It uses a discovered
+// to 150 ms plus two round trips for outstanding answers, and then switches. It uses a discovered
 // node only after that node has identified itself as a member of the cluster. If a leader is
 // unreachable, or the nodes are too old to report leaders, a near node forwards the packets.
 //

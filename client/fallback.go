@@ -76,7 +76,7 @@ func (w *worker) postponeFallback(d *Delivery, err error) error {
 		w.postponed = map[string]error{}
 	}
 	w.postponed[d.Key()] = err
-	return Uncharged(fmt.Errorf("the fallback gets the next attempt, after: %s", errorText(err))) // %s drops err's retry delay and group hold
+	return Uncharged(fmt.Errorf("the fallback gets the next attempt, after: %s", errorText(err))) // use %s and not %w, to drop err's delay and hold
 }
 
 // takePostponed returns the handler's earlier error if d's fallback was postponed to this attempt, and nil otherwise.

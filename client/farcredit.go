@@ -3,13 +3,13 @@ package client
 import "time"
 
 // A worker's credit limits how many packets it receives per round trip to the leader. The default credit suits a local
-// network, so a distant worker raises its credit. Slow handlers still get no more packets, because readahead.go limits them.
+// network, so a distant worker raises its credit. If its handlers are slow, the limit in readahead.go still applies.
 const (
-	// minFarRoundTrip is the round trip from which a leader counts as far. A settlement on a local network is faster, even with its fsync.
+	// A leader counts as far if the round trip takes at least minFarRoundTrip. On a local network, a settlement takes less time, including its fsync.
 	minFarRoundTrip = 40 * time.Millisecond
 	// usualRoundTrip is the round trip for which the default credit is enough.
 	usualRoundTrip = 5 * time.Millisecond
-	// maxFarCredit and maxFarBytes limit the packets that a worker holds because of its distance.
+	// maxFarCredit and maxFarBytes limit how far a distant worker may raise its credit.
 	maxFarCredit = 4096
 	maxFarBytes  = 64 << 20
 	// roundTripPeriod is the minimum lifetime of a measurement. Measurements expire because the leaders may move.
@@ -38,7 +38,7 @@ func (d *leaderDistance) recordPacket(bytes int) {
 	d.packetBytes = max(bytes, d.packetBytes-d.packetBytes/1024)
 }
 
-// fullCredit returns the most packets that the worker may hold.
+// fullCredit returns the maximum number of packets that the worker may hold.
 func (w *worker) fullCredit() int {
 	d := &w.ledger.distance
 	roundTrip := min(d.current, d.previous)

@@ -35,7 +35,7 @@ func (c *Client) requireSupport(ctx context.Context, feature string) error {
 	return c.requireLevel(ctx, &c.levels.supported, feature, "update all nodes")
 }
 
-// requireInUse returns an error unless the cluster already runs at levelCostly. Workers need this, because their requests never raise the level.
+// requireInUse returns an error unless the cluster already runs at wire.LevelCostly. Workers need this check, because they never raise the level.
 func (c *Client) requireInUse(ctx context.Context, feature string) error {
 	return c.requireLevel(ctx, &c.levels.inUse, feature, "update all nodes, then run `waystation upgrade`")
 }

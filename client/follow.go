@@ -10,26 +10,26 @@ import (
 
 // OutputEvent is one step of a packet's live output. Exactly one of Start, Data, Truncated and Outcome is set.
 type OutputEvent struct {
-	// Attempt is the attempt that wrote the output; 0 if there is no output. After an uncharged attempt, the next
-	// attempt has the same number.
+	// Attempt is the number of the attempt that wrote the output, or 0 if there is no output. After
+	// an uncharged attempt, the next attempt has the same number.
 	Attempt uint32
-	// Start marks the beginning of an attempt's output. Discard the data of earlier attempts.
+	// Start is true when a new attempt's output begins. The caller should then discard the data of earlier attempts.
 	Start bool
-	// Data is the attempt's next bytes. It may end in the middle of a character. The caller may keep it.
+	// Data holds the next bytes of the attempt's output. It may end in the middle of a character. The caller may keep the slice.
 	Data []byte
 	// Truncated reports that part of the attempt's output is missing, because the output exceeded 1 MiB or was erased.
 	Truncated bool
-	// Outcome is the last event. A packet that is dead, cancelled or superseded is an outcome and not an
-	// error of the iteration: see [PacketResult.Err].
+	// Outcome is set in the last event. If the packet is dead, cancelled or superseded, Outcome
+	// says so (see [PacketResult.Err]), and the iteration yields no error.
 	Outcome *PacketResult
 }
 
-// Follow iterates over the live output (see [Delivery.Output]) that a group's worker writes for the
-// packet with the given sequence. It starts with the first byte of the latest attempt, blocks for more,
-// and ends with the packet's outcome. Each byte arrives once, also if a node or leader fails. A slow
-// caller delays nobody, but may miss the rest of an attempt's output once the next attempt has started.
+// Follow iterates over the live output (see [Delivery.Output]) that a group's worker writes for the packet
+// with the given sequence. It starts with the first byte of the latest attempt, waits for more output, and
+// ends with the packet's outcome. Each byte arrives once, even if a node or leader fails. A slow caller
+// delays nobody, but may miss the rest of an attempt's output once the next attempt has started.
 //
-// An error ends the iteration: the cause of ctx, or [CodeNotFound] as for [Client.Result].
+// An error ends the iteration. The error is the cause of ctx, or it has the code [CodeNotFound] in the same cases as in [Client.Result].
 func (c *Client) Follow(ctx context.Context, repo string, sequence uint64, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
 		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, Sequence: sequence, Group: group}, yield)
@@ -50,8 +50,8 @@ func (c *Client) FollowOf(ctx context.Context, repo, packet, group string) iter.
 	}
 }
 
-// FollowCall publishes p as [Client.Call] does, and then follows it as [Client.Follow] does. Each iteration
-// publishes p when it begins.
+// FollowCall publishes p as [Client.Call] does, and then follows it as [Client.Follow] does. p is
+// published each time a loop over the returned iterator begins.
 func (c *Client) FollowCall(ctx context.Context, p *Packet, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
 		first, err := c.startCall(ctx, p, group, func(context.Context) uint32 { return 1 }) // wait only 1 ms; 0 would select the default of 30 s
@@ -70,7 +70,7 @@ func (c *Client) FollowCall(ctx context.Context, p *Packet, group string) iter.S
 	}
 }
 
-// follow repeats the request until the outcome arrives. The request's run and offset track how much output the caller has received.
+// follow repeats the request until the outcome arrives. The fields Run and Offset of req record how much output the caller has received.
 func (c *Client) follow(ctx context.Context, req *waystationv1.ReadOutputRequest, yield func(OutputEvent, error) bool) {
 	c.startDiscovery()
 	for truncated := false; ; {

@@ -35,9 +35,9 @@ type GroupSettings struct {
 	TimeToLive *time.Duration
 	// Strategy chooses among waiting workers: "least-loaded", "round-robin", "random", "weighted" or "sticky".
 	Strategy *string
-	// RateLimit limits the packets of all workers together within any RatePeriod, and WorkerRate the
-	// packets per second of each worker; 0 means no limit. A slow or failing worker gets less than
-	// WorkerRate, but at least WorkerRateMin.
+	// RateLimit limits how many packets all workers together get within any RatePeriod. WorkerRate
+	// limits how many packets each worker gets per second. For both, 0 means no limit. A slow or
+	// failing worker gets less than WorkerRate, but at least WorkerRateMin.
 	RateLimit, WorkerRate, WorkerRateMin *int
 	// ResultTTL is how long results are kept: 1 s to 7 days.
 	ResultTTL *time.Duration
@@ -60,21 +60,21 @@ type GroupSettings struct {
 	// that includes, everything is included. Each list has at most 64 patterns, and cannot be changed
 	// later.
 	Repos, Kinds []string
-	// Paused stops new leases. Packets go on arriving for the group, and open leases can be settled.
-	// An update with false also ends a hold: see [HoldGroup].
+	// While Paused is true, the group gets no new leases. Packets still arrive for the group, and
+	// open leases can be settled. Setting Paused to false also ends a hold: see [HoldGroup].
 	Paused *bool
-	// NewestBy is "repo", "kind" or "meta:NAME". A waiting packet is superseded when a later packet of
-	// its repository has the same value. Empty delivers every packet.
+	// NewestBy is "repo", "kind" or "meta:NAME". A waiting packet is superseded when a later packet of its
+	// repository has the same value for that property. If NewestBy is empty, every packet is delivered.
 	NewestBy *string
-	// Debounce delays a packet that has a NewestBy value until no packet with the same value has arrived for this
-	// long. DebounceMax bounds that delay under a steady flow. Both are at most 24 h; 0 turns them off.
+	// If a packet has a NewestBy value, it is delayed until no packet with the same value has arrived for the duration
+	// Debounce. DebounceMax limits the total delay if such packets keep arriving. Both are at most 24 h; 0 turns them off.
 	Debounce, DebounceMax *time.Duration
-	// StopSuperseded also supersedes a packet in flight. Its handler is stopped with [ErrLeaseRevoked].
+	// If StopSuperseded is true, a packet can be superseded even while it is in flight. Its handler is then stopped with [ErrLeaseRevoked].
 	StopSuperseded *bool
 	// Budget limits the total cost (see Packet.Cost) of the packets delivered to the group within any BudgetPeriod.
 	// MaxInFlight limits the packets that all workers hold together. For both, 0 means no limit.
 	Budget, MaxInFlight *int
-	// RatePeriod and BudgetPeriod are 1 s to 24 h; 0 means a second.
+	// RatePeriod and BudgetPeriod must be between 1 s and 24 h. The value 0 selects one second.
 	RatePeriod, BudgetPeriod *time.Duration
 }
 

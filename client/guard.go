@@ -33,10 +33,10 @@ func WithPacketTimeout(d time.Duration) WorkOption {
 //
 // If h returns nil, the packet is done, and its result is the [FallbackResult] of the handler's
 // error and h's result. Otherwise the handler's error settles the packet, with h's error appended
-// to its text. A result that fits only without that envelope is stored without it.
+// to its text. If the FallbackResult would exceed the size limit, only h's result is stored.
 //
 // If the handler has written to [Delivery.Output], readers must see a new attempt. The packet is then
-// retried uncharged, and goes straight to h when this worker gets it again.
+// retried without being charged an attempt. It goes straight to h when this worker gets it again.
 func WithFallback(h Handler) WorkOption {
 	return func(c *workConfig) { c.fallback = h }
 }
@@ -166,7 +166,7 @@ func copyDeliveries(batch []*Delivery) []*Delivery {
 
 var errPanic = errors.New("panic")
 
-// panicError logs a handler's panic, and returns it with the stack. d is the call's first packet.
+// panicError logs a handler's panic, and returns an error that includes the stack trace. d is the first packet of the handler call.
 func (w *worker) panicError(d *Delivery, value any) error {
 	stack := debug.Stack()
 	w.c.cfg.logger.Error("handler panicked", "group", w.cfg.group, "repo", d.RepoID, "sequence", d.Sequence, "panic", value, "stack", string(stack))

@@ -9,14 +9,14 @@ type holdError struct{ error }
 
 func (e *holdError) Unwrap() error { return e.error }
 
-// HoldGroup wraps a handler's error so that no worker of the group gets a packet for delay. Use it when the
-// service that all workers call is down, or has answered 429 with a Retry-After. Afterwards one trial packet
-// is delivered, then the others gradually. The attempt is not charged. The delay is capped at 24 h; unless it
-// is positive, the group's BackoffBase applies.
+// HoldGroup wraps a handler's error so that no worker of the group gets a packet until the given delay has
+// passed. Use it when the service that all workers call is down, or has answered 429 with a Retry-After.
+// Afterwards one trial packet is delivered, and then the other packets follow gradually. The attempt is
+// not charged. The delay is capped at 24 h. If it is zero or negative, the group's BackoffBase is used.
 //
-// The worker returns the packets that it has not started. Running handlers continue. [WithCircuitBreaker]
-// ignores the error, because the hold already pauses all workers. [WithFallback] applies as to any error, and
-// the group is not held if the fallback succeeds.
+// The worker returns the packets that it has not started. Running handlers continue.
+// [WithCircuitBreaker] ignores the error, because the hold already pauses all workers.
+// [WithFallback] treats the error like any other, so the group is not held if the fallback succeeds.
 //
 // Until the cluster is upgraded to a version that supports holds, HoldGroup is like [Uncharged] with
 // [RetryAfter]. It has no effect on an error from [Dead].
@@ -34,7 +34,7 @@ func holdsGroup(err error) bool { return errors.As(err, new(*holdError)) && !IsD
 // older relay ignores holds and would deliver the same packets again and again.
 const holdSpreadTime = 250 * time.Millisecond
 
-// onHold prevents the worker's queued packets, and the packets still in transit, from starting. runLane releases them.
+// onHold marks the packets that are queued or still in transit, so that no handler starts them. runLane releases these packets.
 func (w *worker) onHold(delay time.Duration) {
 	if delay <= 0 || delay > holdSpreadTime {
 		delay = holdSpreadTime

@@ -17,21 +17,21 @@ type StoredPacket struct {
 	Sequence uint64
 	// AcceptedAt is when the relay accepted the packet, by the cluster's clock.
 	AcceptedAt time.Time
-	// Depth is 0 for a packet from a sender. A packet from [Delivery.Then] has its parent's depth plus 1.
+	// Depth is 0 if a sender has published the packet. If [Delivery.Then] has published it, Depth is the depth of the parent packet plus 1.
 	Depth uint32
 }
 
 // PacketState is a packet's state in one consumer group.
 type PacketState struct {
 	Group string
-	// State is "waiting", "leased", "done", "dead", "cancelled" or "superseded". A group that filters by kind can also
-	// report "passed": the content is deleted, so it is unknown whether the group settled the packet or filtered it out.
+	// State is "waiting", "leased", "done", "dead", "cancelled" or "superseded". A group that filters by kind can also report
+	// "passed". This means that the content is deleted, so it is unknown whether the group settled the packet or filtered it out.
 	State     string
 	Attempts  uint32
 	Reason    string
 	LastError string
 	Result    []byte
-	// SupersededBy is the sequence of the replacing packet, if State is "superseded".
+	// If State is "superseded", SupersededBy is the sequence of the packet that has replaced this packet.
 	SupersededBy uint64
 }
 

@@ -52,16 +52,16 @@ type leasedLane struct {
 	mayRegain     bool        // lost on an earlier stream, so the relay may redeliver the grant
 	awaitsRenewal bool        // the lease may have expired in transit: nothing runs until it is renewed
 
-	heldToken uint64 // the token of the grant whose queued packets must not start because of HoldGroup
+	heldToken uint64 // after HoldGroup, queued packets that have this lease token must not start
 
 	handled     int           // packets of the newest grant that handlers have finished
 	handlerTime time.Duration // the time that they took
 
 	leaseDuration time.Duration
-	expiresAt     time.Duration   // just before the earliest time at which the relay may expire the lease
+	expiresAt     time.Duration   // when the worker treats the lease as expired; this is slightly before the relay may expire it
 	renewAt       time.Duration   // when to send the next renewal
 	renewalsSent  []time.Duration // send times of the unanswered renewals
-	refusedSince  time.Duration   // since when this stream's renewals have been refused (a send time), or 0
+	refusedSince  time.Duration   // when the first of the currently refused renewals was sent on this stream; 0 if none is refused
 
 	settlements  []settlement // unanswered, in the order in which the packets finished
 	resendAt     time.Duration
@@ -83,7 +83,7 @@ func (l *leasedLane) canBeReturned() bool {
 // being settled.
 func (l *leasedLane) contains(sequence uint64) bool {
 	if sequence > l.highest {
-		return false // the usual case; avoids a search through thousands of packets
+		return false // this is the usual case, and returning early avoids a search through thousands of packets
 	}
 	for _, d := range l.running {
 		if d.Sequence == sequence && d.LeaseToken == l.token {
@@ -380,7 +380,7 @@ func (ld *leaseLedger) expire(now time.Duration) {
 	}
 }
 
-// expireIfDue calls expire only if a lease may have expired.
+// expireIfDue calls ld.expire, but only if a lease may have expired.
 func (ld *leaseLedger) expireIfDue(now time.Duration) {
 	if ld.earliestExpiry != 0 && now >= ld.earliestExpiry {
 		ld.expire(now)

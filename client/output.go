@@ -16,13 +16,13 @@ const outputFlushTimeout = 10 * time.Second
 
 var errOutputFlush = errors.New("the relay did not store it in time")
 
-// Output returns the writer of the attempt's live output, which [Client.Follow] shows as it is written. The
-// writer is safe for concurrent use, and does not keep the slices that it is given.
+// Output returns a writer for the attempt's live output. Readers can watch the output with [Client.Follow]
+// while it is written. The writer is safe for concurrent use, and does not keep the slices that it is given.
 //
-// Write never blocks and never fails. The bytes are sent at once, or buffered while an earlier write is in
-// flight. They are resent after a change of leader. The settlement waits up to 10 s until all bytes are stored.
-// Bytes are dropped beyond 1 MiB, after the handler has returned, and once the lease is lost. If the relay
-// refuses the output, the client logs a warning, and the packet is not affected.
+// Write never blocks and never fails. The bytes are sent at once, or buffered while an earlier write is
+// in flight. They are resent after a change of leader. The settlement waits up to 10 s until all bytes
+// are stored. Write drops bytes if the output exceeds 1 MiB, if the handler has returned, or if the lease
+// is lost. If the relay refuses the output, the client logs a warning, and the packet is not affected.
 func (d *Delivery) Output() io.Writer {
 	w := d.worker
 	if w == nil {
@@ -61,8 +61,8 @@ func (d *Delivery) ensureOutput() {
 type outputWriter struct {
 	wakeup chan struct{}
 
-	// Guarded by worker.mu. The sent channel is closed when the sender goroutine ends. It is reset to nil after each
-	// handler call, because a BatchHandler may get the packet again and continue its output.
+	// worker.mu guards this channel. The channel is closed when the sender goroutine ends. It is reset to
+	// nil after each handler call, because a BatchHandler may get the packet again and continue its output.
 	sent  chan struct{}
 	abort context.CancelCauseFunc
 
@@ -76,7 +76,7 @@ type outputWriter struct {
 func (o *outputWriter) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	// One byte beyond the limit makes the relay mark the output as truncated.
+	// Keep one byte more than the limit, so that the relay marks the output as truncated.
 	if room := maxOutput + 1 - int(o.offset) - len(o.unsent); o.open && room > 0 {
 		o.unsent = append(o.unsent, p[:min(len(p), room)]...)
 		cadence.Wake(o.wakeup)
@@ -91,7 +91,7 @@ func (o *outputWriter) setOpen(open bool) {
 	cadence.Wake(o.wakeup)
 }
 
-// next drops the given number of stored bytes from the buffer, and returns the next bytes to send.
+// next removes the bytes that the relay has stored from the buffer, and returns the next bytes to send. The argument is the number of bytes to remove.
 func (o *outputWriter) next(stored int) (data []byte, offset uint64, open bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -99,7 +99,7 @@ func (o *outputWriter) next(stored int) (data []byte, offset uint64, open bool) 
 	return o.unsent[:min(len(o.unsent), maxOutputWrite)], o.offset, o.open
 }
 
-// startOutput starts the sender of d's output. The caller holds w.mu.
+// startOutput starts the goroutine that sends d's output. The caller holds w.mu.
 //
 // The sender continues after the lease has expired by the worker's clock, because the relay may still accept the
 // packet's settlement. If the lease has really ended, the relay refuses the output.
@@ -120,8 +120,8 @@ func (w *worker) startOutput(d *Delivery) {
 	})
 }
 
-// sendOutput sends o's bytes until o is closed and all are stored. The relay ignores the bytes that it has
-// already stored, so a write is simply repeated after any temporary failure.
+// sendOutput sends o's bytes until o is closed and the relay has stored all bytes. The relay ignores
+// the bytes that it has already stored, so a write is simply repeated after any temporary failure.
 func (c *Client) sendOutput(ctx context.Context, o *outputWriter, req *waystationv1.WriteOutputRequest) error {
 	write := func(ctx context.Context, s waystationv1.WaystationClient) error {
 		if c.connSets[0].hasAlternatives() { // use a timeout, so that another node is tried if this node hangs

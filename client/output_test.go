@@ -16,7 +16,7 @@ func writeOf(offset int, data string) string {
 	return fmt.Sprintf(`group:"g" repo_id:"r" sequence:1 lease_token:7 offset:%d data:%q`, offset, data)
 }
 
-// withOutput runs a test inside a handler of packet 1 of repository r.
+// withOutput runs a test while a handler is processing packet 1 of the repository "r".
 func withOutput(t *testing.T, test func(*testing.T, *scriptedWorker, *runningHandler), opts ...WorkOption) {
 	t.Helper()
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {

@@ -81,24 +81,24 @@ type Packet struct {
 	CreatedAt time.Time
 	// Traceparent is a W3C Trace Context header value, at most 128 bytes.
 	Traceparent string
-	// Cost is the packet's expected use of a group's budget, such as a model's tokens; 0 counts as 1. See
-	// [Delivery.SetCost].
+	// Cost estimates how much of a group's budget the packet will use, for example in a model's
+	// tokens. A cost of 0 counts as 1. See [Delivery.SetCost].
 	Cost uint32
-	// Unordered makes the packet a repository of its own, so it waits for no other packet. That
-	// repository's name is RepoID with a suffix of 43 bytes, and Receipt.RepoID has it. The relay
-	// forgets the repository once the packet's id and results have expired. A packet without an id
-	// gets a random one.
+	// If Unordered is true, the packet gets a repository of its own, so it waits for no other
+	// packet. That repository's name is RepoID plus a suffix of 43 bytes, and is returned in
+	// Receipt.RepoID. The relay forgets the repository once the packet's id and results have
+	// expired. A packet without an id gets a random id.
 	Unordered bool
-	// IDByContent makes the relay derive PacketID, which must be empty, from Content,
-	// ContentEncoding, Kind and Metadata. A repeated [Client.Call] is then answered from the stored
-	// result. [WithCompression] skips the packet, so that all senders get the same id.
+	// If IDByContent is true, the relay derives the packet's id from Content, ContentEncoding, Kind
+	// and Metadata. PacketID must then be empty. A repeated [Client.Call] is answered from the stored
+	// result. [WithCompression] does not compress such a packet, so that all senders get the same id.
 	IDByContent bool
-	// Origin and Root are for programs that copy packets between clusters, as a mirror does. They are the
-	// fields of those names in waystationv1.CodePacket. Other senders leave them empty.
+	// Origin and Root are for programs that copy packets between clusters, as a mirror does. They correspond
+	// to the fields with the same names in waystationv1.CodePacket. Other senders leave them empty.
 	Origin, Root string
 }
 
-// copyTo sets f to the packet's fields and its checksum. Content and Metadata are shared.
+// copyTo copies the packet's fields to f, and sets f's checksum. f shares the memory of Content and Metadata with p.
 func (p *Packet) copyTo(f *wire.PacketFields) {
 	*f = wire.PacketFields{
 		RepoID: p.RepoID, Content: p.Content, Metadata: p.Metadata, PacketID: p.PacketID,
@@ -202,7 +202,7 @@ func (p *Packet) checkScalars() error {
 
 // Receipt confirms that a packet is durably stored.
 type Receipt struct {
-	// RepoID is the packet's repository. For an unordered packet it is the name with the suffix.
+	// RepoID is the packet's repository. If the packet is unordered, the name includes the suffix (see Packet.Unordered).
 	RepoID   string
 	PacketID string
 	// Sequence is the packet's number within its repository, from 1.
@@ -219,8 +219,8 @@ type Receipt struct {
 	// state in each.
 	DeadGroup    string
 	DeadSequence uint64
-	// Withdrawn is set if the already stored packet was cancelled or erased, or taken from a group by a
-	// purge, a seek or a discard. Sending it again does not bring it back. The text names the cause in its
-	// first word, and says how to send the packet anew.
+	// Withdrawn is set if the already stored packet was cancelled or erased, or taken from a group
+	// by a purge, a seek or a discard. Sending a duplicate does not restore the packet. The first
+	// word of Withdrawn names the cause, and the rest says how to send the packet as a new one.
 	Withdrawn string
 }

@@ -20,7 +20,7 @@ const (
 // packingSupport records whether a node accepts packed packets. A publish stream's receiver sets it, and the sender reads it.
 type packingSupport struct {
 	once    sync.Once
-	known   chan struct{} // closed once the accepts field is set
+	known   chan struct{} // closed once packingSupport.accepts is set
 	accepts bool
 	waited  bool // the sender has already waited for the first response; only the sender uses this field
 }

@@ -58,7 +58,7 @@ func (pkt *pendingPacket) cloneCallerData() {
 	pkt.fields.Metadata = maps.Clone(pkt.fields.Metadata)
 }
 
-// receipt converts the result of an accepted packet.
+// receipt builds a Receipt from the relay's result for an accepted packet.
 func (pkt *pendingPacket) receipt(r *streamResult) Receipt {
 	out := r.receipt(pkt.lane.repo, pkt.fields.PacketID)
 	if pkt.fields.Unordered {

@@ -16,8 +16,8 @@ type packetBatch struct {
 // errEarlierPacketFailed is the error of the packets that follow a failed one in a batch.
 var errEarlierPacketFailed = errors.New("an earlier packet of the batch was not accepted")
 
-// PublishBatch sends packets of one repository, pipelined, and blocks until all have their
-// receipts. The caller may reuse the packets as soon as it returns.
+// PublishBatch sends packets of one repository without waiting between them, and then blocks until
+// all packets have their receipts. The caller may reuse the packets as soon as it returns.
 //
 // If a packet is refused, PublishBatch returns the receipts of the packets before it, and the error
 // belongs to packets[len(receipts)]. No later packet is accepted, so the caller can fix or skip that
@@ -51,7 +51,7 @@ func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt
 func (c *Client) publishBatch(ctx context.Context, packets []*Packet) []publishResult {
 	b := &packetBatch{packets: make([]pendingPacket, len(packets))}
 	for i, p := range packets {
-		if !p.Unordered { // unordered packets are in other lanes, possibly of other publishers
+		if !p.Unordered { // unordered packets use other lanes, which may belong to other publishers
 			b.packets[i].batch = b
 		}
 	}

@@ -54,18 +54,18 @@ import (
 //
 // When a partition's leader changes, its lanes wait until nothing is in flight on the old stream
 // and then switch, so that packets do not race on two paths. A dead leader never answers, so the
-// wait ends after switchTimeout, and the lane resends. A broken stream is handled like that at
-// once. Package nearby breaks the streams of a node that falls silent. A stream whose node answers
-// probes but no packets is closed by its watchdog.
+// wait ends after switchTimeout, and the lane resends. If a stream breaks, its lanes resend at
+// once. Package nearby breaks the streams of a node that falls silent. If a node answers probes but
+// does not answer packets, the stream's watchdog closes the stream.
 //
 // One supervisor goroutine per publisher (supervisor.go) does everything that depends on time: it
 // opens streams, and ends back-offs and overdue switches. A waiting lane thus costs a heap entry,
 // not a goroutine or a timer.
 //
-// publisher.mu guards all lanes and streams of a publisher. A caller takes it once per packet, the
-// sender once per frame, and the receiver once per response and once more after the callbacks.
-// Frames are encoded outside it, directly from the caller's memory, under the read lock of
-// encodeMu. That is why a caller that stops waiting must go through publisher.abandon.
+// publisher.mu guards all lanes and streams of a publisher. A caller takes it once per packet, and
+// the sender takes it once per frame. The receiver takes it once per response and once more after
+// the callbacks. Frames are encoded without this lock, directly from the caller's memory, under the
+// read lock of encodeMu. That is why a caller that stops waiting must go through publisher.abandon.
 
 // publishLane is the publisher's state for one repository: its packets in order, and the stream
 // that they are sent on.
@@ -143,8 +143,8 @@ func newPublisher(c *Client, cs *connSet, turn int) *publisher {
 	}
 }
 
-// push appends a packet, which already has its window space, to its lane. hash is
-// hashtable.HashString of the lane's name.
+// push appends a packet to its lane. The caller must have reserved space for the packet in the
+// publish window. The hash argument is hashtable.HashString of the lane's name.
 func (p *publisher) push(pkt *pendingPacket, hash uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -39,10 +39,10 @@ type PublishEvent struct {
 	Duration time.Duration
 }
 
-// openEvent is a PublishEvent without an outcome yet.
+// openEvent is a PublishEvent whose outcome is not known yet.
 type openEvent struct {
 	PublishEvent
-	endSpan func(PublishEvent) // nil without a Tracer
+	endSpan func(PublishEvent) // nil if the client has no Tracer
 }
 
 // newPublishEvent starts a packet's event. The event is nil if the client has neither OnPublished nor a Tracer.

@@ -15,8 +15,8 @@ import (
 // disconnected node never answers. After that it resends, and the positions let the relay recognise
 // the packets that it already accepted.
 
-// switchTimeout, plus two round trips, is how long a lane waits for answers from its old node before it switches
-// to another node. A healthy node answers much sooner.
+// A lane waits for answers from its old node before it switches to another node. This wait is
+// limited to switchTimeout plus two round trips. A healthy node answers much sooner.
 const switchTimeout = 150 * time.Millisecond
 
 // updateLeaderMap adopts the client's current leader map and reroutes the lanes.
@@ -34,7 +34,7 @@ func (p *publisher) updateLeaderMap() {
 	p.wakeSupervisor()
 }
 
-// updateShunned updates which nodes the publisher avoids for forwarding, according to the latest probes. After a change it reroutes the forwarded lanes.
+// updateShunned uses the latest probes to decide which nodes should not forward packets. If that set of nodes has changed, it reroutes the lanes.
 func (p *publisher) updateShunned() {
 	changed := false
 	for _, s := range p.streams {
@@ -141,7 +141,7 @@ func (p *publisher) chooseEntryStream(now time.Time) *nodeStream {
 	return p.entryStream
 }
 
-// firstUsableStream returns a usable stream, or nil. It prefers streams that are not shunned.
+// firstUsableStream returns a usable stream, or nil. It prefers streams whose node is near and ready.
 func (p *publisher) firstUsableStream() *nodeStream {
 	var best *nodeStream
 	for _, s := range p.streams {

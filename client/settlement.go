@@ -26,9 +26,9 @@ type settlement struct {
 	reply
 	retryAfter time.Duration // with outcomeRetry: the minimum delay
 	uncharged  bool          // with outcomeRetry: the attempt does not count
-	holdGroup  bool          // with outcomeRetry: the whole group is held
-	started    bool          // with outcomeRelease: the handler was interrupted
-	unstarted  bool          // with outcomeRetry: the packet never reached the handler
+	holdGroup  bool          // the whole group must be held; used only with outcomeRetry
+	started    bool          // the handler had started and was interrupted; used only with outcomeRelease
+	unstarted  bool          // the packet never reached the handler; used only with outcomeRetry
 	sent       bool
 	sentAt     time.Duration
 	event      *WorkEvent // reported when the answer arrives; may be nil

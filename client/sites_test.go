@@ -119,7 +119,7 @@ func (s *scriptedClient) nextWithin(addr string, limit time.Duration) *scriptedR
 	return nil
 }
 
-// nodesOfCalls makes n calls in turn, and returns the nodes that got them.
+// nodesOfCalls makes n calls, one after another, and returns the nodes that received the calls.
 func (s *scriptedClient) nodesOfCalls(n int) string {
 	var nodes []string
 	for range n {

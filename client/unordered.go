@@ -12,8 +12,8 @@ import (
 // Instead the unordered packets of one partition share a lane, which assigns no positions. Every such
 // packet has an id, which makes a resend safe.
 
-// unorderedLanePrefix, followed by a partition's number, names the lane for that partition's unordered packets.
-// The prefix is invalid UTF-8, so it cannot collide with a repository's name.
+// The lane for a partition's unordered packets is named unorderedLanePrefix plus the partition's
+// number. The prefix is invalid UTF-8, so it cannot collide with a repository's name.
 const unorderedLanePrefix = "\xff"
 
 func isUnorderedLane(name string) bool { return name != "" && name[0] == unorderedLanePrefix[0] }

@@ -86,7 +86,7 @@ type worker struct {
 	clock           relayClock
 	runnable        runQueue
 	handlerCond     *sync.Cond     // signalled when a lane is runnable or the worker stops
-	handlers        sync.WaitGroup // the handler goroutines, and those that send live output
+	handlers        sync.WaitGroup // counts the goroutines that run handlers or send live output
 	goroutines      int            // handler goroutines
 	running         int            // goroutines that are inside a handler
 	packetsStarted  int            // packets passed to handlers so far
@@ -107,7 +107,7 @@ type worker struct {
 	lastActive      time.Duration // when the worker last had work
 
 	holdSpreadsUntil time.Duration    // after a group hold, packets that arrive before this time are released
-	postponed        map[string]error // the handler's error for each packet (by Delivery.Key) whose next attempt goes to the fallback
+	postponed        map[string]error // maps Delivery.Key to the handler's error, if the packet's next attempt must go to the fallback
 
 	nextScan          time.Duration // when to check the leases for renewal and expiry
 	expiryTimer       *time.Timer   // calls expireLeases
@@ -229,12 +229,12 @@ func (w *worker) neverServedError(last error) error {
 	return fmt.Errorf("%w before any node served this worker: %w", context.Cause(w.ctx), last)
 }
 
-// settleTimeout is the least time that a drain waits for the answers to settlements after the last handler has
-// returned.
+// After the last handler has returned, a draining worker gives the relay at least settleTimeout to
+// answer the remaining settlements.
 const settleTimeout = 5 * time.Second
 
-// settleTimedOut reports whether both settleTimeout and the drain timeout have passed. Its first call after the
-// last handler has returned starts settleTimeout.
+// settleTimedOut reports whether both settleTimeout and the drain timeout have passed.
+// settleTimeout starts when this method first sees that no handler is running.
 func (w *worker) settleTimedOut() bool {
 	if !w.draining || w.running > 0 {
 		return false

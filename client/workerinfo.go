@@ -21,7 +21,7 @@ type WorkerInfo struct {
 	// Node is the name of the node that the worker is connected to. Since is when it connected.
 	Node             string
 	Since, LastHeard time.Time
-	// Healthy reports that the worker takes packets and answers in time, or is only busy.
+	// Healthy is true if the worker takes packets and answers in time. It is also true if the worker is merely busy.
 	Healthy bool
 	// Held is the number of packets under the worker's leases.
 	Held uint32

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// The worker closes its stream for these reasons without releasing any packets. It keeps its leases, and opens
-// the next stream under the same id.
+// If the worker closes its stream for one of these reasons, it keeps its packets and leases. It
+// opens the next stream with the same worker id.
 var (
 	errBetterNode = errors.New("another node is nearer, or this one is not ready")
 	errNoRenewal  = &Error{Code: CodeUnavailable, Message: "the node does not get a lease renewed: it may be cut off from the leader"}
 )
 
-// reopensAtOnce reports whether a stream was closed although its node has not failed.
+// reopensAtOnce reports whether the worker should open a new stream at once. This is the case if the old stream ended without a failure of its node.
 func reopensAtOnce(err error) bool {
 	return errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) || errors.Is(err, errBetterNode)
 }

@@ -132,20 +132,20 @@ func (c *workConfig) validate() error {
 func WithConcurrency(n int) WorkOption { return func(c *workConfig) { c.concurrency = n } }
 
 // WithCredit sets how many packets the worker holds at most, running or waiting for a handler. The
-// default is 4 × concurrency, and with [Client.WorkBatch] 2 × concurrency × max batch. It grows
-// while settlements take 40 ms or more, as in a site that is far from the leaders.
+// default is 4 × concurrency. For [Client.WorkBatch] it is 2 × concurrency × max batch. The default
+// grows while settlements take 40 ms or more, as in a site that is far from the leaders.
 //
-// The default of [Client.Work] does not count the extra packets of large leases: see [WithMaxBatch].
+// If [Client.Work] uses the default credit, the extra packets of large leases do not count against it: see [WithMaxBatch].
 func WithCredit(packets int) WorkOption { return func(c *workConfig) { c.credit = packets } }
 
 // WithMaxBatch limits how many packets of one repository are delivered under one lease. With
 // [Client.WorkBatch] the default is 32. With [Client.Work] it is credit / concurrency, at most 32,
 // so that one long backlog cannot use up the credit while other handlers are idle.
 //
-// Without this option, a repository with a backlog gets larger leases from [Client.Work] while the
-// handlers are fast: as many packets as they handle in half a second. The relay adds packets to the
-// lease while earlier packets run. It may exceed the group's batch setting, unless that setting was
-// lowered. With [WithCredit], or an option that lowers the credit, such a lease uses only spare credit.
+// Without this option, a repository with a backlog gets larger leases from [Client.Work] while the handlers
+// are fast. Such a lease has as many packets as the handlers process in half a second. The relay adds packets
+// to the lease while earlier packets run. The lease may exceed the group's batch setting, unless that setting
+// was lowered. With [WithCredit], or an option that lowers the credit, such a lease uses only spare credit.
 func WithMaxBatch(packets int) WorkOption { return func(c *workConfig) { c.maxBatch = packets } }
 
 // WithLease sets how long a lease lasts without a renewal: 1 s to 12 h. The default is the group's

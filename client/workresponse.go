@@ -66,7 +66,7 @@ func (d *parsedDelivery) parse(message []byte, unpacker *wire.Unpacker) (err err
 	return d.parsePacket(v.Packet)
 }
 
-// endOfRepo returns the index after the adjacent deliveries that share the repository of delivery i.
+// endOfRepo returns the index of the first delivery after i that belongs to another repository, or the number of deliveries if there is none.
 func (r *workResponse) endOfRepo(i int) int {
 	end := i + 1
 	for end < len(r.parsed) && bytes.Equal(r.parsed[end].repo, r.parsed[i].repo) {

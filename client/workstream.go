@@ -77,7 +77,7 @@ func (w *worker) runStream() (ready bool, err error) {
 }
 
 // onStreamOpened resets the per-stream state. It returns the initial credit, and how long the circuit breaker stays
-// open. If the drain result is true, the relay should only redeliver the leases that the worker already holds.
+// open. If it returns drain == true, the relay should only redeliver the leases that the worker already holds.
 func (w *worker) onStreamOpened() (credit uint32, drain bool, breakerOpenMs uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -248,7 +248,7 @@ func TestDrainWaitsForAnswers(t *testing.T) {
 				w.says(returnOf("r"))
 				w.result.expect(t, "returned before the relay ended the stream")
 			} else {
-				elapse(10 * time.Second) // the rest of the drain timeout
+				elapse(10 * time.Second) // let the rest of the drain timeout pass
 			}
 			elapse(3 * time.Second)
 			testkit.Equal(t, "closed in order, and successful", testkit.Values(w.closed.Load(), w.result.one(t) == nil), testkit.Values(true, answered))

@@ -28,7 +28,7 @@ type ZoneInfo struct {
 	Nodes           []string
 	Voters, Leaders uint32
 	Drained         bool
-	// RoundTrips maps the name of each zone that is reachable from this zone to the measured round trip.
+	// RoundTrips holds the measured round-trip time from this zone to each reachable zone. The key is the other zone's name.
 	RoundTrips map[string]time.Duration
 	// LossSurvived is true if the cluster would keep working without this zone. LossEffect describes the effect of that loss.
 	LossSurvived bool
@@ -56,21 +56,21 @@ func (c *Client) Zones(ctx context.Context) (*ZonesInfo, error) {
 	return info, nil
 }
 
-// PreferZones sets the zones that should host the leaders, in the order of preference. Without zones it removes the
+// PreferZones sets the zones that should host the leaders, in the order of preference. If no zones are given, it removes the
 // preference. It returns once the cluster has recorded the setting. The returned warning names the zones that have no node.
 func (c *Client) PreferZones(ctx context.Context, zones ...string) (warning string, err error) {
 	resp, err := unary(ctx, c, waystationv1.WaystationClient.PreferZones, &waystationv1.PreferZonesRequest{Zones: zones})
 	return resp.GetWarning(), wrapf(err, "prefer zones %q", zones)
 }
 
-// DrainZone moves the leaderships out of a zone, which keeps its replicas. It returns once the cluster has recorded
-// the request. [Client.Zones] shows the progress.
+// DrainZone moves the leaderships out of a zone. The replicas stay in the zone. DrainZone returns
+// once the cluster has recorded the request. [Client.Zones] shows the progress.
 func (c *Client) DrainZone(ctx context.Context, zone string) error {
 	_, err := unary(ctx, c, waystationv1.WaystationClient.DrainZone, &waystationv1.DrainZoneRequest{Zone: zone})
 	return wrapf(err, "drain zone %s", zone)
 }
 
-// UndoDrainZone lets a drained zone lead again.
+// UndoDrainZone allows the nodes of a drained zone to become leaders again.
 func (c *Client) UndoDrainZone(ctx context.Context, zone string) error {
 	_, err := unary(ctx, c, waystationv1.WaystationClient.DrainZone, &waystationv1.DrainZoneRequest{Zone: zone, Undo: true})
 	return wrapf(err, "undo the drain of zone %s", zone)

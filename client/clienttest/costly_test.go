@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// working returns a client whose group g has a worker until the test ends.
+// working starts a worker for the group "g", and returns the client. The worker runs until the test ends.
 func working(t *testing.T, settings client.GroupSettings, h client.Handler) *client.Client {
 	c := clienttest.New(t).Client(t)
 	testkit.Must(c.CreateGroup(t.Context(), "g", settings))

@@ -15,16 +15,16 @@ import (
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// cluster is two scripted nodes with one partition. By default the nodes accept packets in the order of their
-// positions, and confirm settlements and renewals. A script can override these answers with rules. The nodes
-// deliver packets only on the script's command. A packet's content is its name in the script.
+// cluster consists of two scripted nodes, and has one partition. By default the nodes accept packets in the order
+// of their positions, and confirm settlements and renewals. A script can override these answers with rules. The
+// nodes deliver packets only when the script tells them to. A packet's content is its name in the script.
 type cluster struct {
 	events *eventLog
 	nodes  []*node
 
 	mu        sync.Mutex
 	rules     []rule
-	notBefore map[string]time.Time // the earliest allowed retry of each refused request; the key is the first two words of its event
+	notBefore map[string]time.Time // when each refused request may be retried; the key is the first two words of the request's event
 	leader    int                  // the number of the leading node, starting at 1
 	term      uint64
 	sequences map[string][]string // the names of each repository's packets, in sequence order
@@ -60,7 +60,7 @@ func startCluster(t *testing.T, events *eventLog) *cluster {
 	return c
 }
 
-// addresses lists the first n nodes.
+// addresses returns the addresses of the first n nodes.
 func (c *cluster) addresses(n uint64, grpc bool) string {
 	var list []string
 	for _, node := range c.nodes[:n] {
@@ -111,8 +111,8 @@ func (c *cluster) addRule(text string, always bool) error {
 	return nil
 }
 
-// observe logs a request as an event, and returns the rule for it, or the zero rule. It also reports a
-// request that did not wait for the delay of its last refusal.
+// observe logs a request as an event. It returns the rule that matches the event, or the zero rule if none
+// matches. It also reports a client that repeats a refused request before the retry delay has passed.
 func (c *cluster) observe(format string, args ...any) rule {
 	event := c.events.add(format, args...)
 	subject := event[0] + " " + event[1]

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// words is an event, a pattern of events, or the arguments of a step: `stored b sequence=2`.
+// words is a line that is split into words, such as `stored b sequence=2`. It holds an event, a pattern of events, or the arguments of a step.
 type words []string
 
 func parseWords(line string) words { return strings.Fields(line) }
@@ -49,7 +49,7 @@ type eventLog struct {
 	mu         sync.Mutex
 	open       []words // the events that no `expect` has matched yet
 	allowed    []words
-	transcript strings.Builder // steps, events and the driver's standard error
+	transcript strings.Builder // a log of the steps, the events and the driver's standard error
 }
 
 func newEventLog() *eventLog {
@@ -102,7 +102,7 @@ func (l *eventLog) take(pattern words) (found, exited bool) {
 	return false, exited
 }
 
-// unexpected returns an error for the first open event that is not allowed.
+// unexpected returns an error for the first event that the script has neither expected nor allowed.
 func (l *eventLog) unexpected() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -38,7 +38,7 @@ func (l linkListener) Accept() (net.Conn, error) {
 	return &linkConn{Conn: conn, link: l.link}, nil
 }
 
-// linkConn is the node's end of a connection. After a cut link has dropped any bytes, the connection drops all later bytes too.
+// linkConn is the node's end of a connection. Once it has dropped any bytes because the link was cut, it drops all later bytes too.
 type linkConn struct {
 	net.Conn
 	link *link

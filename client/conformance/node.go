@@ -170,7 +170,7 @@ func (n *node) serveStream(w http.ResponseWriter, r *http.Request) {
 
 const protobuf = "application/x-protobuf"
 
-// readProtobuf parses the body, or refuses the request and returns false.
+// readProtobuf parses the request's body into m. If that fails, it refuses the request and returns false.
 func readProtobuf(w http.ResponseWriter, r *http.Request, m proto.Message) bool {
 	body, err := io.ReadAll(r.Body)
 	if err != nil || r.Header.Get("Content-Type") != protobuf || proto.Unmarshal(body, m) != nil {

@@ -11,7 +11,7 @@ import (
 // producerRecord is the cluster's state for one producer in one repository.
 type producerRecord struct {
 	epoch     uint64
-	sequences []uint64 // the packets' sequences, by position
+	sequences []uint64 // the sequence that was assigned to each of the producer's positions
 }
 
 func (c *cluster) openProducer(name string) *pb.OpenProducerResponse {
@@ -22,7 +22,7 @@ func (c *cluster) openProducer(name string) *pb.OpenProducerResponse {
 	return &pb.OpenProducerResponse{Producer: name, Epoch: c.epoch}
 }
 
-// publish answers a frame that has arrived at a node. first is the index of its first packet.
+// publish answers a frame that has arrived at a node. The last argument is the index of the frame's first packet in the stream.
 func (c *cluster) publish(at *node, frame *pb.PublishStreamRequest, first uint64) (*pb.PublishStreamResponse, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,7 +56,7 @@ func (c *cluster) routes(at *node) *pb.Routes {
 	}
 }
 
-// store applies the rules for positions: see "Order and deduplication" in docs/internals/replication.md.
+// store accepts or refuses a packet, depending on its position: see "Order and deduplication" in docs/internals/replication.md.
 func (c *cluster) store(p *pb.CodePacket, details string) (*pb.Receipt, *pb.Error) {
 	repo, position := p.GetRepoId(), p.GetPosition()
 	key := [2]string{position.GetProducer(), repo}

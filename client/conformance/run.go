@@ -37,11 +37,11 @@ const (
 type Driver struct {
 	// Command starts the program. Run appends the nodes' addresses, and a producer name if the script has one.
 	Command []string
-	// GRPC selects the nodes' gRPC addresses instead of their HTTP addresses.
+	// If GRPC is true, the driver gets the nodes' gRPC addresses instead of their HTTP addresses.
 	GRPC bool
 }
 
-// Run plays every script as a subtest, with new nodes and a new process of the driver.
+// Run plays every script as a subtest. Each subtest starts new nodes and a new driver process.
 func Run(t *testing.T, d Driver) {
 	files, err := scripts.ReadDir("scripts")
 	if err != nil {
@@ -58,7 +58,7 @@ func Run(t *testing.T, d Driver) {
 	_ = group.Wait()
 }
 
-// player is one run of one script.
+// player holds the state of one script while the script runs.
 type player struct {
 	driver  Driver
 	events  *eventLog

@@ -53,7 +53,7 @@ func (c *cluster) stream(number int) *workStream {
 	return c.streams[number-1]
 }
 
-// receive answers a request, or the half-close if the request is nil. It reports whether the stream was open.
+// receive answers a request. A nil request means that the client has closed its side of the stream. It returns false if the stream had already ended.
 func (s *workStream) receive(request *pb.WorkRequest) bool {
 	c := s.cluster
 	c.mu.Lock()

@@ -23,17 +23,17 @@ type Answer struct {
 	events, lines        bool    // the body is a stream of server-sent events, or of JSON lines
 	input, output, total float64 // the reported token counts
 	written              float64 // input tokens that were written to a cache
-	cached, free         float64 // input tokens read from a cache; free is the part that rate limits ignore
+	cached, free         float64 // the input tokens that were read from a cache, and how many of them the rate limits ignore
 }
 
 var (
 	modelPath  = regexp.MustCompile(`/chat/completions$|/v1/(completions|responses|embeddings)$|:(streamG|g)enerateContent$`)
-	sharedPath = regexp.MustCompile(`/v1/messages$|/api/(chat|generate)$`) // paths that both model providers and other services use
+	sharedPath = regexp.MustCompile(`/v1/messages$|/api/(chat|generate)$`) // matches paths that model providers use, but that other services use too
 	modelStart = regexp.MustCompile(`"object": ?"(chat\.completion|text_completion|response|embedding)"|"role": ?"assistant"`)
 	pageStart  = regexp.MustCompile(`(?i)^<(!doctype html|html|head|body)`)
 )
 
-// AskedModel reports whether the request went to a model, so that resp must contain a model's answer. The second argument is the request's body.
+// AskedModel reports whether the request went to a model. If so, resp must contain a model's answer. The second argument is the request's body.
 func AskedModel(resp *http.Response, request []byte) bool {
 	switch path := resp.Request.URL.Path; {
 	case resp.StatusCode != http.StatusOK:
@@ -58,7 +58,7 @@ func (a *Answer) UncachedTokens() uint32 {
 
 func wholeTokens(n float64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
 
-// countTokens reads the usage in an event or a whole answer. The providers' counts are cumulative.
+// countTokens reads the token counts from an event or from a whole answer. The providers report running totals, not increments.
 func (a *Answer) countTokens(v map[string]any) {
 	n := func(name string) float64 { count, _ := v[name].(float64); return count }
 	if read := n("cache_read_input_tokens"); read > 0 && n("prompt_tokens") >= read { // a gateway has included Anthropic's cache reads in prompt_tokens

@@ -126,7 +126,7 @@ func join(body string) string {
 	return out.String()
 }
 
-// In each chunk, @ stands for its text, and # for its number.
+// In the chunks below, @ is a placeholder for the chunk's text, and # is a placeholder for the chunk's number.
 func TestWhichChunksAreJoined(t *testing.T) {
 	for chunk, joins := range map[string]bool{
 		`data: {"created":#,"choices":[{"delta":{"content":"","reasoning":"@","reasoning_content":"@"}}],"obfuscation":"#"}` + "\n\n": true,

@@ -39,7 +39,7 @@ func parseError(body []byte) apiError {
 	return v.apiError
 }
 
-// These patterns match only at the start, because the rest of a message may quote the packet.
+// These patterns match only at the start of an error message, because the rest of the message may quote the packet.
 var (
 	tooLargeText = regexp.MustCompile(`(?i)^(request.too.large|(the )?(prompt|input) is too (long|large)|this model's maximum context length|context_length_exceeded|` +
 		`exceed_context_size_error|(the |your )?(request|input|prompt)[\w ()]{0,30} (exceeds|is longer than) the [\w' ]{0,20}context)`)
@@ -77,7 +77,7 @@ func (e apiError) delay() time.Duration {
 		return 0
 	}
 	d, _ := time.ParseDuration(strings.ReplaceAll(match[1], " ", ""))
-	return min(d, maxResetDelay) // capped, because the message may quote a delay from the packet
+	return min(d, maxResetDelay) // limit the delay, because the error message may only be quoting it from the packet
 }
 
 // These patterns classify an error inside a 2xx response, which has no HTTP status of its own.

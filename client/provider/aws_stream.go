@@ -11,8 +11,8 @@ import (
 
 const awsStreamType = "application/vnd.amazon.eventstream"
 
-// readAWS reads Amazon Bedrock's binary stream. A frame has its length, its headers' length and a checksum, each
-// of four bytes, then the headers, a JSON payload and another checksum.
+// readAWS reads Amazon Bedrock's binary stream. A frame begins with three 4-byte fields: its length, the length
+// of its headers, and a checksum. They are followed by the headers, a JSON payload and another checksum.
 func (s *stream) readAWS(from io.Reader) *Failure {
 	s.FromModel = true
 	for {
@@ -34,7 +34,7 @@ func (s *stream) readAWS(from io.Reader) *Failure {
 		if s.inspect("", v) {
 			return reportedError("the stream reported an error", payload)
 		}
-		// Only a stream with a start event must have a stop event, because Bedrock's other services send neither.
+		// Require a stop event only if the stream has sent a start event, because Bedrock's other services send neither event.
 		s.begun = s.begun || bytes.Contains(headers, []byte("messageStart")) || v["type"] == "message_start"
 		s.ended = s.ended || bytes.Contains(headers, []byte("messageStop")) || v["type"] == "message_stop"
 	}

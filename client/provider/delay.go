@@ -37,8 +37,8 @@ func retryDelay(resp *http.Response, now time.Time) (longest time.Duration) {
 	return longest
 }
 
-// ParseRetryAfter parses a Retry-After header, which has a date or seconds, perhaps with a fraction. The result
-// is between 0 and MaxRetryAfter.
+// ParseRetryAfter parses a Retry-After header, which contains a date or a number of seconds. The
+// number may have a fraction. The result is between 0 and MaxRetryAfter.
 func ParseRetryAfter(s string, now time.Time) (d time.Duration, ok bool) {
 	s = strings.TrimSpace(s)
 	if at, err := http.ParseTime(s); err == nil {

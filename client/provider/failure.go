@@ -24,7 +24,7 @@ const (
 	Unclear     Cause = iota // the service has failed, perhaps because of the packet
 	Unreachable              // there was no connection, so the service has not seen the packet
 	Unavailable              // the service, its address or the credentials do not work
-	Limited                  // a rate limit, an overload, or no credit
+	Limited                  // the service is overloaded, a rate limit is reached, or the account has no credit
 	Rejected                 // the service refuses the packet
 	TooLarge                 // the provider says that the request exceeds a size limit
 )
@@ -36,15 +36,15 @@ type Failure struct {
 	Status     int           // the HTTP status; 0 if there was no response, or if a 2xx response failed
 	RetryAfter time.Duration // 0 if the service named no delay
 
-	fromProvider bool // the error has a model provider's form
+	fromProvider bool // the error has the format that model providers use
 	reusedConn   bool // a reused idle connection was closed before a response arrived
 }
 
 // RefusesPacket reports whether the response says that another attempt is useless.
 func (f *Failure) RefusesPacket() bool { return f.Cause == Rejected || f.Cause == TooLarge }
 
-// Send is like c.Do, but a POST reaches the service at most once. It modifies r. The failure omits the URL,
-// which may contain a password.
+// Send is like c.Do, but a POST reaches the service at most once. It modifies r. The returned
+// Failure does not include the URL, because a URL may contain a password.
 func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
 	// net/http resends a request with one of these headers if a reused connection drops and the body can be rewound. An
 	// empty body can always be rewound. In that case, write the header's name in lower case to hide it from net/http.
@@ -76,8 +76,8 @@ func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
 // Size limits for reading a failed response, and for quoting its body and its Location header in an error.
 const maxErrorBytes, maxQuotedBytes, maxLocationBytes = 256 << 10, 512, 256
 
-// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425 and 429 are retried. The optional function selects
-// further statuses below 500 to retry. Its default selects the statuses that indicate a wrong address or wrong credentials.
+// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425 and 429 are retried. The function argument selects
+// further statuses below 500 to retry. If the function is nil, statuses that indicate a wrong address or wrong credentials are retried.
 func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
 	from := decompress(resp.Header, resp.Body)
 	defer from.Close()

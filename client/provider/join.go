@@ -18,21 +18,21 @@ const (
 
 var (
 	chunkText = regexp.MustCompile(`("(?:content|reasoning_content|reasoning|thinking|text|delta|response|arguments|partial_json)": ?")((?:[^"\\]|\\.)+)`)
-	// chunkStamp matches the fields, such as timestamps, that may differ between chunks that are joined.
+	// chunkStamp matches fields such as timestamps. Two chunks can be joined even if they differ in these fields.
 	chunkStamp = regexp.MustCompile(`"(created|created_at|sequence_number|obfuscation|tokens_predicted)": ?("[^"]*"|\d+)|(?m)^id:.*`)
 	// chunkItem matches the chunks that are never joined: tool calls, and data about a single token.
 	chunkItem = regexp.MustCompile(`"name": ?"[^"]|"logprob"|"(tokens|token_ids)": ?\[\d`)
 )
 
-// Joiner copies a body to the writer in To, and ignores write errors. In a model's stream it merges neighbouring chunks
-// that differ only in their text. The field After sets how many bytes are copied unchanged before merging starts.
+// Joiner copies a body to Joiner.To, and ignores write errors. In a model's stream it merges neighbouring chunks
+// that differ only in their text. Joiner.After sets how many bytes are copied unchanged before merging starts.
 type Joiner struct {
 	To     io.Writer
 	After  int
 	Answer *Answer // the Answer that reads the same response body
 
 	event      []byte // the incomplete event received so far
-	held, form []byte // the buffered chunk, and a copy without its texts and chunkStamp fields for comparison
+	held, form []byte // the buffered chunk, and a copy that is used for comparisons; the copy lacks the texts and the chunkStamp fields
 	texts      [][]byte
 }
 

@@ -19,19 +19,19 @@ const DefaultGrace = 10 * time.Minute
 const (
 	// streakLength is how many packets must fail in the same way before the Judge suspects the service instead of the packets.
 	streakLength = 3
-	// maxRemembered limits the failed packets that a Judge remembers.
+	// maxRemembered limits the number of failed packets that a Judge remembers.
 	maxRemembered = 10_000
 )
 
 // Judge decides whether the packet or the service caused a failure. It trusts the response unless other packets contradict it. If
 // all packets fail in the same way, the service is at fault. If one packet fails while others succeed, that packet is at fault.
 //
-// There may be no other packets to compare with, because a repository's later packets wait behind the failed packet. Grace limits
-// the wait for other packets. The Judge does not resend a successful packet as a test, because that would repeat its effect.
+// There may be no other packets to compare with, because a repository's later packets wait behind the failed packet. Judge.Grace
+// limits the wait for other packets. The Judge does not resend a successful packet as a test, because that would repeat its effect.
 //
 // A Judge is safe for concurrent use. Its fields must not change after its first use.
 type Judge struct {
-	// HoldGroup makes the service's failures hold the whole group.
+	// If HoldGroup is true, the whole group is paused when the service is at fault: see [client.HoldGroup].
 	HoldGroup bool
 	// Grace is how long a packet's attempts stay uncharged while it is unclear whether the packet or the service is at fault.
 	Grace time.Duration
@@ -41,8 +41,8 @@ type Judge struct {
 
 	mu          sync.Mutex
 	failed      map[string]failedPacket // the packets that have failed, indexed by packetKey
-	streaks     map[string]*streak      // one streak per rejection text; all other failures share the key ""
-	succeededAt time.Time               // start of the latest request that succeeded
+	streaks     map[string]*streak      // rejections are indexed by their error text; all other failures share the key ""
+	succeededAt time.Time               // when the latest successful request started
 	recoveredAt [TooLarge + 1]time.Time // for each Cause, when a packet last succeeded after such a failure
 	lastHolder  string                  // the packet that caused the latest group hold
 	probeFailed bool
@@ -55,19 +55,19 @@ type failedPacket struct {
 	singledOut  int // how often another packet succeeded between two failures of this packet
 }
 
-// packetKey identifies a packet. Unlike Delivery.Key it changes with a redrive, so that earlier failures no longer count.
+// packetKey identifies a packet. Unlike Delivery.Key, this key changes when the packet is redriven, so that earlier failures no longer count.
 func packetKey(d *client.Delivery) string {
 	return fmt.Sprint(d.RepoID, "#", d.Sequence, "#", d.RedriveOf)
 }
 
-// streak lists the first packets that failed in the same way since the last success, and their repositories.
+// streak records packets that have failed in the same way since the last success. It keeps only the first few packets and repositories.
 type streak struct {
 	since          time.Time
 	packets, repos []string
 }
 
-// Settle returns the handler's error for a request with the given start time. f is nil if the request succeeded.
-// Settle blocks while Probe runs.
+// Settle judges the outcome of a request, and returns the error that the handler should return. The caller
+// passes the request's start time, and a nil f if the request succeeded. Settle blocks while Judge.Probe runs.
 func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time, f *Failure) error {
 	switch {
 	case f == nil:
@@ -83,7 +83,7 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 	why := j.excuse(f, p, s)
 	alone := len(s.repos) < 2
 	j.mu.Unlock()
-	if why == "" && p.singledOut < 2 { // stop probing once the packet alone keeps failing, because it may be crashing the service
+	if why == "" && p.singledOut < 2 { // do not probe if only this packet keeps failing, because the packet may be crashing the service
 		why = j.probe(ctx, f)
 	}
 	err, delay := f.Err, f.RetryAfter
@@ -105,7 +105,7 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 			return client.HoldGroup(fmt.Errorf("%w; the group is held", err), f.RetryAfter)
 		}
 		err = client.Uncharged(err)
-	case f.Cause == Rejected && (!j.HoldGroup || p.failures > 1): // with HoldGroup the first rejection is retried, in case it is an outage
+	case f.Cause == Rejected && (!j.HoldGroup || p.failures > 1): // if HoldGroup is set, a first rejection is retried, because it may be an outage
 		return client.Dead(err)
 	}
 	return client.RetryAfter(err, delay)
@@ -179,7 +179,7 @@ func addToStreak(list []string, name string) []string {
 
 const closedWhileIdle = "the service may have closed an idle connection"
 
-// excuse returns why the packet is not at fault, or "".
+// excuse returns the reason why the packet is not at fault. It returns "" if there is no such reason.
 func (j *Judge) excuse(f *Failure, p failedPacket, s *streak) string {
 	switch inGrace := time.Since(p.first) < j.Grace; {
 	case f.Cause == Unreachable:
@@ -198,8 +198,8 @@ func (j *Judge) excuse(f *Failure, p failedPacket, s *streak) string {
 	return ""
 }
 
-// excuseRejection returns why a rejected packet is not at fault, or "". Without HoldGroup, only rejections in
-// different repositories indicate an outage, because one sender often sends several bad packets in a row.
+// excuseRejection returns the reason why a rejected packet is not at fault, or "" if there is none. Unless HoldGroup is set, rejections
+// indicate an outage only if they occur in different repositories, because one sender often sends several bad packets in a row.
 func (j *Judge) excuseRejection(p failedPacket, s *streak) string {
 	switch alike := len(s.repos) == streakLength || j.HoldGroup && len(s.packets) == streakLength; {
 	case !alike || p.singledOut > 0:

@@ -78,7 +78,7 @@ func (a *Answer) Read(h http.Header, body io.Reader, each func(data []byte)) *Fa
 	return s.failure
 }
 
-// splitLines returns a function that splits at LF, CR and CRLF, and searches each byte once.
+// splitLines returns a function that splits its input at LF, CR and CRLF. The function scans each byte only once.
 func splitLines() bufio.SplitFunc {
 	searched := 0
 	return func(b []byte, atEOF bool) (int, []byte, error) {
@@ -107,7 +107,7 @@ type stream struct {
 
 	begun, finished            bool
 	ended                      bool   // StreamEnd has arrived
-	openChoices, closedChoices uint64 // bit sets, indexed by the number of the choice in the answer
+	openChoices, closedChoices uint64 // bit sets of the unfinished and the finished choices; bit N stands for choice N of the answer
 	failure                    *Failure
 }
 
@@ -136,7 +136,7 @@ func (s *stream) endEvent() {
 	s.begun = s.begun || !s.ended && name != "ping" && len(name)+len(data) > 0
 	var v map[string]any
 	_ = json.Unmarshal(data, &v) // an event need not be JSON
-	// Ignore an error inside a JSON line that is not from a model, because it may concern only one item of a list.
+	// If a JSON line is not from a model, ignore an error inside it, because the error may concern only one item of a list.
 	if s.inspect(name, v) && (s.events || s.FromModel || len(v) == 1) {
 		s.failure = reportedError("the stream reported an error", data)
 	} else if s.each != nil && len(data) > 0 {

@@ -27,11 +27,11 @@ import (
 const (
 	idKey       = attribute.Key("messaging.message.id")
 	sequenceKey = attribute.Key("messaging.waystation.sequence")
-	// maxTextBytes limits each text of a span.
+	// maxTextBytes limits the length of each string that is recorded in a span.
 	maxTextBytes = 1 << 10
 )
 
-// Option returns a client option that creates spans with the given provider. Nil selects the global provider.
+// Option returns a client option that creates spans with the given provider. If the provider is nil, the global provider is used.
 func Option(provider trace.TracerProvider) client.Option {
 	if provider == nil {
 		provider = otel.GetTracerProvider()
@@ -137,7 +137,7 @@ func fail(span trace.Span, errorType string, err error) {
 // text shortens s and makes it valid UTF-8, because one invalid string makes the export of a whole batch of spans fail.
 func text(s string) string { return excerpt.Of(s, maxTextBytes) }
 
-// parse and format ignore the global propagator, because the nodes read only the W3C format.
+// The functions parse and format ignore the global propagator, because the nodes read only the W3C format.
 func parse(traceparent string) trace.SpanContext {
 	return trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": traceparent}))
 }

@@ -36,7 +36,7 @@ func start(t *testing.T) traced {
 	return traced{clienttest.New(t).Client(t, tracing.Option(provider)), spans, provider.Tracer("test")}
 }
 
-// tree returns one line for each ended span. A line refers to the span of line N as #N, and to an unlisted span as "foreign".
+// tree returns one line for each ended span. In these lines, #N means the span on line N, and "foreign" means a span that is not listed.
 func (c traced) tree() (lines []string) {
 	ended := c.spans.Ended()
 	name := func(x trace.SpanContext) string {

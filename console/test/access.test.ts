@@ -9,7 +9,7 @@ async function fill(page: Page, fields: Record<string, string>): Promise<void> {
   for (const [label, text] of Object.entries(fields)) await dialogOf(page).getByLabel(label, { exact: true }).fill(text);
 }
 
-/** Runs the dialog's command with the given name replaced by "twin". Then presses the dialog's button. */
+/** Runs the dialog's command, after replacing the given name in it with "twin". Then it presses the dialog's button. */
 async function confirmBoth(node: TestNode, page: Page, name: string, confirm: string): Promise<void> {
   await node.paste((await shownCommand(page)).replace(` ${name} `, " twin "));
   await button(dialogOf(page), confirm).click();

@@ -4,7 +4,7 @@ import { assertAccessible, button, dialogOf, hostile, open, row, see, shownComma
 
 test("the map of 1,024 partitions puts the problems first", async (t) => {
   const node = await production();
-  // The test fakes a large cluster by copying entries of the node's answer, because starting one would take minutes.
+  // The test fakes a large cluster by copying entries of the node's answer, because starting a real one would take minutes.
   const json = await node.api<{ nodes: object[]; partitions: object[] }>("GET", "/v1/cluster");
   const problems: Record<number, object> = { 700: { moving: hostile.text }, 800: { durable_copies: 2 }, 900: { leader: "", voters: [] } };
   json.partitions = Array.from({ length: 1024 }, (_, id) => ({

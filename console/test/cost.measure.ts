@@ -24,7 +24,7 @@ function cpuSeconds(): number {
   return threads.reduce((sum, path) => sum + parseInt(readFileSync(path, "utf8")) / 1e9, 0);
 }
 
-/** Adds the load of ten pages, and returns a function that ends it. */
+/** A function that starts the load of ten open pages. It returns a function that stops this load. */
 type Viewers = () => Promise<() => Promise<unknown>>;
 
 async function openPages(t: TestContext): Promise<Page[]> {

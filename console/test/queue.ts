@@ -13,7 +13,7 @@ export function createGroup(node: TestNode, name: string, settings: Schemas["Cre
   return node.api("POST", "/v1/groups", { name, ...settings });
 }
 
-/** Publishes any number of packets, a thousand in each call and a few calls at once. */
+/** Publishes `count` packets. Each call sends up to a thousand packets, and a few calls run in parallel. */
 export async function fill(node: TestNode, count: number, packet: (index: number) => Schemas["CodePacketInput"]): Promise<void> {
   let next = 0;
   const sender = async () => {

@@ -1,4 +1,4 @@
-// Takes the README's picture of `waystation demo`: `make console-picture`.
+// Takes the screenshot of `waystation demo` for the README. Run it with `make console-picture`.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";

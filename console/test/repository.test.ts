@@ -175,7 +175,7 @@ test("send and cancel work by their buttons and by their commands", async (t) =>
   await field("Delay").fill("1h");
   await field("Metadata").fill(`a=${hostile.markup}\nlist=x,y=z`);
   await node.paste(await shownCommand(page));
-  await page.waitForURL(/group=/); // the first packet makes the page choose a lane, which must not close the dialog
+  await page.waitForURL(/group=/); // after the first packet, the page navigates to a lane; the dialog must stay open
   await confirm(page, "Send");
   const essence = ({ content, metadata, kind, priority, deliver_after }: Schemas["LookupPacketResponse"]) => ({
     content,

@@ -128,7 +128,7 @@ for (const keys of ["required", undefined] as const) {
     await row(page, "victim").waitFor();
     const pause = new URL("v1/groups/victim/pause", page.url()).href;
 
-    // Another port of the same host is the same site, so the browser sends even a SameSite cookie.
+    // Browsers treat all ports of a host as one site, so this form's request includes even a SameSite cookie.
     const form = `<form method="post" action="${pause}"><button>Win</button></form><iframe src="${page.url()}"></iframe>`;
     const other = await page.context().newPage();
     await other.goto(

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// commandLineImports lists the packages of node, actors, cluster and storage that cli, apps and command may
-// import. If an entry names a file or a folder, only that file or folder may use the import.
+// commandLineImports restricts the imports of the folders cli, apps and command. From the folders node, actors, cluster and storage,
+// they may import only the packages in this list. If an entry names a file or a folder, only that file or folder may use the import.
 var commandLineImports = []struct{ prefix, file string }{
 	{"node/internal/cli", "cli"},
 	{"node/internal/apps", "cli"},
@@ -18,14 +18,14 @@ var commandLineImports = []struct{ prefix, file string }{
 	{"node/internal/httpapi/mcptools", "cli/mcp.go"},  // the tools use only the public API
 	{"node/internal/backup", "cli"},                   // commands access backups and data folders without a node
 	{"node/internal/access/certs", "cli/cert.go"},     // the command handles certificate files without a node
-	{"cluster/discovery", "command/discover.go"},      // reads the files that list this machine's nodes
-	{"node/internal/server", "cli/serve.go"},          // runs a node
-	{"docs", "cli/demo/samples.go"},                   // provides sample JSON that the demo sends
-	{"node/internal/server/otlp", "command/trace.go"}, // exports spans as a node does
-	{"actors/schedule", "cli/schedule.go"},            // parses a cron expression before standard input is read
-	{"actors/repository", "cli/tail.go"},              // recognises the sequence gap after a recovery
-	{"actors/repository", "cli/tail_print.go"},        // matches the groups' filters
-	{"actors/repository", "apps/work/group.go"},       // matches its group's filter
+	{"cluster/discovery", "command/discover.go"},      // the file reads the lists of the nodes that run on this machine
+	{"node/internal/server", "cli/serve.go"},          // the serve command runs a node
+	{"docs", "cli/demo/samples.go"},                   // the demo sends sample JSON from this package
+	{"node/internal/server/otlp", "command/trace.go"}, // commands export spans in the same way as a node
+	{"actors/schedule", "cli/schedule.go"},            // the command parses its cron expression before it reads standard input
+	{"actors/repository", "cli/tail.go"},              // the tail command must recognise the sequence gap after a recovery
+	{"actors/repository", "cli/tail_print.go"},        // the tail command evaluates the groups' filters
+	{"actors/repository", "apps/work/group.go"},       // the worker evaluates its group's filter
 }
 
 func TestCommandLineUsesThePublicAPI(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// With a default.pgo, the go command compiles all packages once for that program and again for the tests.
+// If a program has a default.pgo file, the go command compiles all packages twice: once for that program, and once for the tests.
 func TestNoProgramHasADefaultProfile(t *testing.T) {
 	for _, f := range sources(t) {
 		profile := filepath.Join(filepath.Dir(f.path), "default.pgo")
@@ -19,7 +19,7 @@ func TestNoProgramHasADefaultProfile(t *testing.T) {
 	}
 }
 
-// A dependency with C files can add a minute to the first build. internal/pebblezstd shows how to avoid one.
+// A dependency with C files can add a minute to the first build. internal/pebblezstd shows how to avoid such a dependency.
 func TestNoDependencyHasCFiles(t *testing.T) {
 	t.Parallel()
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-test", "-f", "{{if and .CFiles (not .Standard)}}{{.ImportPath}}{{end}}", module+"/...")

@@ -12,7 +12,7 @@ import (
 
 const (
 	mainRef = "refs/heads/main"
-	// oddBranch is a valid branch name that breaks a shell script with missing quotes.
+	// oddBranch is a valid branch name. It breaks any shell script that uses the name without quoting it.
 	oddBranch = "fix/$(false)`false`;'\",=-ветка"
 )
 
@@ -27,7 +27,7 @@ func TestEachEventSendsItsDiff(t *testing.T) {
 		begun, head := f.commit("c.txt", "begun\n"), f.commit("c.txt", "finished\n")
 		f.git("checkout", "--quiet", "main")
 		moved := f.commit("a.txt", "two\n")
-		target := f.advance(60) // more commits than the script's first fetch gets
+		target := f.advance(60) // add more commits than the script downloads in its first fetch
 		f.git("checkout", "--quiet", "--detach")
 		f.git("merge", "--quiet", "--no-edit", head)
 		merge, gone := f.git("rev-parse", "HEAD"), strings.Repeat("1", 40)

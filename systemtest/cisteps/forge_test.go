@@ -15,7 +15,7 @@ import (
 
 const zeros = "0000000000000000000000000000000000000000"
 
-// forge is the repository that jobs clone.
+// forge is the Git repository that the CI jobs clone.
 type forge struct {
 	t   *testing.T
 	dir string
@@ -53,7 +53,7 @@ func (f *forge) commit(file, content string) string {
 	return f.git("rev-parse", "HEAD")
 }
 
-// advance adds n empty commits to main, and returns the last.
+// advance adds n empty commits to the main branch, and returns the last commit.
 func (f *forge) advance(n int) string {
 	f.t.Helper()
 	const commit = "commit refs/heads/main\ncommitter A <a@example.com> 1700000000 +0000\ndata 0\n"
@@ -72,7 +72,7 @@ func (f *forge) clone(t *testing.T, commit string) string {
 	return dir
 }
 
-// checkDiff checks that applying the diff to the base commit gives the tree of the given commit. Without a base, it starts from the empty tree.
+// checkDiff checks that applying the diff to the base commit gives the tree of the given commit. An empty base means the empty tree.
 func (f *forge) checkDiff(t *testing.T, base, diff, commit string) {
 	t.Helper()
 	if base == "" {

@@ -48,7 +48,7 @@ func push(ref, before, commit string) event {
 	return event{name: "push", ref: ref, before: before, commit: commit}
 }
 
-// job is one run of the step.
+// job describes one run of the CI step.
 type job struct {
 	event
 	inputs    map[string]string // the step's inputs, named as in the GitHub action
@@ -145,25 +145,25 @@ func gitlab(t *testing.T, j job) (script, checkout string, variables map[string]
 	for name, value := range file.Variables {
 		variables[name] = os.Expand(value, func(name string) string { return variables[name] })
 	}
-	// Start the script like GitLab runners before 19.1. If set -e stops the script, Bash then exits with 1 instead of the failed command's code.
+	// Start the script as GitLab runners before 19.1 do. If `set -e` then stops the script, Bash exits with 1 instead of the failed command's code.
 	return ": | eval " + shell.Quote(strings.Join(file.Job.Script, "\n")) + "\nexit 0", j.commit, variables
 }
 
-// gitlabChild runs a job in a child pipeline, which gets its parent's commits, request and default variables.
+// gitlabChild simulates a job in a GitLab child pipeline. The child inherits the commits, the merge request and the default variables of its parent.
 func gitlabChild(t *testing.T, j job) (script, checkout string, variables map[string]string) {
 	script, checkout, variables = gitlab(t, j)
 	variables["CI_PIPELINE_SOURCE"] = "parent_pipeline"
 	return script, checkout, variables
 }
 
-// runner runs the jobs of one system for one repository.
+// runner runs the jobs of one CI system for one Git repository.
 type runner struct {
 	system system
 	relay  *relay
 	forge  *forge
 }
 
-// forEachSystem runs a test with a new relay and a new repository for each system.
+// forEachSystem runs a test once for each CI system. Each run gets a new relay and a new Git repository.
 func forEachSystem(t *testing.T, test func(t *testing.T, name string, r runner)) {
 	for name, s := range systems {
 		t.Run(name, func(t *testing.T) {
@@ -173,7 +173,7 @@ func forEachSystem(t *testing.T, test func(t *testing.T, name string, r runner))
 	}
 }
 
-// started is a running job.
+// A started value represents a job that is running.
 type started struct {
 	t   *testing.T
 	cmd *exec.Cmd
@@ -213,7 +213,7 @@ func (s *started) await(text string) {
 	until(s.t, text, func() bool { return strings.Contains(s.log.String(), text) })
 }
 
-// ends waits for the job, and checks its exit code, its outcome on GitHub, and texts in its log.
+// The ends method waits until the job has exited. It checks the exit code, and that the log contains the given texts. On GitHub it also checks the outcome.
 func (s *started) ends(code int, outcome string, texts ...string) {
 	s.t.Helper()
 	s.cmd.Wait()
@@ -236,7 +236,7 @@ func (s *started) ends(code int, outcome string, texts ...string) {
 	}
 }
 
-// checkCommandsAreOff fails unless GitHub would ignore workflow commands in every line except the step's own last line.
+// checkCommandsAreOff checks that the step has disabled GitHub's workflow commands for its log. Only the step's own last line may contain an active command.
 func checkCommandsAreOff(t *testing.T, log string, failed bool) {
 	t.Helper()
 	m := regexp.MustCompile(`(?s)^(?:\+[^\n]*\n)*::stop-commands::([0-9a-f]{32})\n(.*)\n::([0-9a-f]{32})::\n(::error::)?waystation: [^\r\n]+\n$`).FindStringSubmatch(log)

@@ -22,7 +22,7 @@ import (
 // cluster is shared by all tests.
 var cluster *production.Cluster
 
-// TestMain lets the jobs run the test binary as waystation.
+// TestMain lets the jobs run the test binary as the waystation program.
 func TestMain(m *testing.M) {
 	production.RunIfNode()
 	if filepath.Base(os.Args[0]) == "waystation" {
@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	os.Exit(testkit.RunTests(m, cluster.Stop, func() { os.RemoveAll(dir) }))
 }
 
-// relay is a namespace with the group review.
+// relay is a test's namespace, which contains a group named "review".
 type relay struct {
 	t         *testing.T
 	dir       string
@@ -64,7 +64,7 @@ func (r *relay) run(line string) string {
 	return out
 }
 
-// start runs a command line until stop is called, or the test ends.
+// start runs a command line in the background, until the returned function is called or the test ends.
 func (r *relay) start(line string, more ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	args := slices.Concat(strings.Fields(line), r.admin.Flags(), more)

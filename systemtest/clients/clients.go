@@ -21,7 +21,7 @@ import (
 	"github.com/waystation/waystation/systemtest/production"
 )
 
-// required names the variable that turns a missing interpreter or browser into a failure.
+// required is the name of an environment variable. If the variable is set, a missing interpreter or browser fails the tests instead of skipping them.
 const required = "REQUIRE_CLIENT_TESTS"
 
 // Language is a client that is not written in Go.
@@ -30,8 +30,8 @@ type Language struct {
 	Find func(context.Context) (*clientenv.Env, error)
 }
 
-// Main is the TestMain of a language's package. When started without the flags of `go test`, the test binary acts as the
-// waystation program. This avoids linking a second binary, and a change to the node invalidates cached test results.
+// Main is the TestMain of a language's package. When started without the flags of `go test`, the test binary acts as the waystation
+// program. This avoids linking a second binary. It also ensures that a change to the node invalidates cached test results.
 func (l Language) Main(m *testing.M) {
 	production.RunIfNode()
 	if !slices.ContainsFunc(os.Args[1:], func(arg string) bool { return strings.HasPrefix(arg, "-test.") }) {
@@ -81,7 +81,7 @@ func skipGenerated(_ string, entry fs.DirEntry, err error) error {
 	return err
 }
 
-// RunSuite runs a client's own test suite in the client's folder. The suite gets this test binary as the waystation program, and a production.Service.
+// RunSuite runs a client's test suite in its folder. The suite uses this binary as the waystation program, and gets its clusters from a production.Service.
 func RunSuite(t *testing.T, env *clientenv.Env, command ...string) {
 	t.Helper()
 	self, err := os.Executable()

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(testkit.RunTests(m, cluster.Stop, func() { os.RemoveAll(dir) }))
 }
 
-// team is a namespace with the group g.
+// team is a test's namespace, which contains a group named "g".
 type team struct {
 	*client.Client
 	t    *testing.T
@@ -45,12 +45,12 @@ func (x *team) run(format string, args ...any) string {
 	return out
 }
 
-// push sends a packet of the kind build to the repository r.
+// push sends a packet of the kind "build" to the repository "r".
 func (x *team) push(text string) {
 	testkit.Must(x.Publish(x.t.Context(), &client.Packet{RepoID: "r", Kind: "build", Content: []byte(text)}))
 }
 
-// work handles n packets of the group g with h, which may be nil, and returns their contents.
+// work processes n packets of the group "g", and returns their contents. If h is not nil, it is called for each packet.
 func (x *team) work(n int, h func(*client.Delivery) error) (contents []string) {
 	x.t.Helper()
 	ctx, cancel := context.WithTimeout(x.t.Context(), time.Minute)

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// blocksRun returns the names of the blocks that the scripts run.
+// blocksRun returns the names of the documentation's code blocks that the test scripts execute.
 func blocksRun(t *testing.T) (names []string) {
 	t.Helper()
 	for _, script := range glob(t, "systemtest/docs/*.sh", "systemtest/docs/guides/*.sh") {
@@ -104,7 +104,8 @@ func TestTestsThatPagesRunExist(t *testing.T) {
 	}
 }
 
-// testNames returns the functions with a prefix in the test files of packages such as ./storage and ./actors/...
+// testNames returns the function names that begin with the given prefix. It searches the test files of the given
+// packages, such as "./storage" or "./actors/...".
 func testNames(t *testing.T, packages []string, prefix string) (names []string) {
 	t.Helper()
 	for _, name := range packages {

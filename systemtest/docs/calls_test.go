@@ -20,7 +20,7 @@ var (
 	quoted      = regexp.MustCompile(`'([^']*)'|"([^"]*)"`)
 )
 
-// words returns the words of the first shell command in a text, without quotes and redirections.
+// words returns the words of the first shell command in a text. It removes quotes and redirections.
 func words(text string) (all []string) {
 	for m := shellWord.FindStringSubmatch(text); m != nil && m[1][0] != '#'; m = shellWord.FindStringSubmatch(text) {
 		if text = text[len(m[0]):]; !redirection.MatchString(m[1]) {
@@ -42,7 +42,8 @@ func (c checker) checkSnippet(text string, mention bool) (faults []error) {
 	return faults
 }
 
-// checkSpan checks inline code, including commands and flags without the program's name, such as `dead list --group G` and `--replication 3`.
+// checkSpan checks a piece of inline code. It also recognises commands and flags that lack the program's name, such as
+// `dead list --group G` and `--replication 3`.
 func (c checker) checkSpan(span string) []error {
 	args := words(span)
 	switch {

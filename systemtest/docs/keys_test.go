@@ -19,7 +19,7 @@ func writeFile(t *testing.T, content string) (path string) {
 	return path
 }
 
-// scannerPattern returns the pattern that docs/operate/keys.md gives to secret scanners.
+// scannerPattern returns the pattern that docs/operate/keys.md recommends for secret scanners.
 func scannerPattern(t *testing.T) *regexp.Regexp {
 	t.Helper()
 	return regexp.MustCompile(matches(`(?m)^(\\b`+apikey.Prefix+`.*)$`, read(t, "docs/operate/keys.md"))[0])

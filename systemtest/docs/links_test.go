@@ -87,7 +87,7 @@ func TestPagesThatReleasesNameStillExist(t *testing.T) {
 	}
 }
 
-// Messages, alerts, dashboards, the chart and comments name pages by their path in the repository.
+// Messages, alerts, dashboards, the Helm chart and comments refer to documentation pages by path. Each of these paths must exist.
 func TestPagesThatTheTreeNamesExist(t *testing.T) {
 	mention := regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 	check := func(name string, entry fs.DirEntry, err error) error {

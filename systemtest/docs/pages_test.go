@@ -66,7 +66,7 @@ func pages(t *testing.T) (all []page) {
 	return all
 }
 
-// isGenerated reports whether a path is in a folder that the tools of Python or Node.js install or write.
+// isGenerated reports whether a path is inside a folder that was created by Python or Node.js tools.
 var isGenerated = regexp.MustCompile(`(^|/)(\.[^/]+|node_modules|dist|__pycache__|[^/]+\.egg-info)(/|$)|^client/[^/]+/build(/|$)`).MatchString
 
 func readPage(t *testing.T, path string) page {

@@ -25,7 +25,7 @@ type usage struct {
 
 type flagUsage struct{ name, value string } // for example --file and FILE; value is empty for a boolean flag
 
-// checker checks command lines. It starts no node and connects to none.
+// checker validates command lines without starting a node or connecting to one.
 type checker struct {
 	t      *testing.T
 	usages map[string]usage
@@ -53,7 +53,7 @@ func newChecker(t *testing.T) checker {
 type call struct {
 	usage
 	given    []string // the names of the flags
-	literal  []string // the flags that have real values, as --name=value
+	literal  []string // the flags whose values are not placeholders, in the form --name=value
 	operands []string
 	program  []string // "--" and the words after it
 	vague    bool     // a value or an operand is missing, or is a placeholder
@@ -61,7 +61,8 @@ type call struct {
 
 var isPlaceholder = regexp.MustCompile(`[$…]|\.\.\.|(^|[=:/@,])[A-Z][A-Z_]*($|[=:/,])`).MatchString
 
-// check validates the arguments of a waystation command. If mention is true, the command is from prose and may omit operands, flags and values.
+// check validates the arguments of a waystation command. If the mention argument is true, the command appears inside a
+// sentence, and so may omit operands, flags and values.
 func (c checker) check(args []string, mention bool) error {
 	common := 0 // counts the connection arguments that precede the subcommand
 	for common+2 < len(args) && c.usages["nodes"].flags[args[common]].value != "" {
@@ -156,7 +157,7 @@ func (c call) fitsSynopsis(mention bool) bool {
 // isAboutAbsentFile matches errors about missing files. They are ignored, because examples refer to files that only the reader has.
 var isAboutAbsentFile = regexp.MustCompile(`no such file|file not found|does not exist`).MatchString
 
-// checkSettings checks a node's flags. If the list is partial, it checks each value separately.
+// checkSettings validates a node's flags. If the list is partial, it reports only invalid values, and ignores errors about the combination of flags.
 func checkSettings(flags []string, partial bool) error {
 	cfg, err := config.Load(flags, noVariables)
 	if err = cmp.Or(err, cfg.Validate()); err == nil {
@@ -170,7 +171,7 @@ func checkSettings(flags []string, partial bool) error {
 	return nil
 }
 
-// checkGroupSettings validates the values of a group's flags. The command does not do this itself, because the node normally does.
+// checkGroupSettings validates the values of a group's flags. Running the command would not validate them, because it leaves that to the node.
 func checkGroupSettings(flags []string) error {
 	for _, s := range setting.Listed(&waystationv1.GroupSettings{}) {
 		for _, flag := range flags {

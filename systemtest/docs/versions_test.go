@@ -11,7 +11,7 @@ import (
 const versionsPage = "docs/reference/versions.md"
 
 func TestPagesNameReleasesByNumber(t *testing.T) {
-	// hash matches a commit hash only as a separate word, not inside a name. Code blocks are not checked, because they may show a user's commits.
+	// This pattern matches a commit hash only as a separate word, not inside a name. Code blocks are not checked, because they may show a user's commits.
 	const hash = "(?m)(?:^|[\\s(\\[`=@/*])([0-9a-f]{7,40})\\b"
 	const nodeID = "`n3 (76929bfb)`"
 	vague := regexp.MustCompile(`(?i)\bthis\s+version\b`)

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// This test fails as soon as a code change makes a planted bug outdated. `make planted` would notice too, but runs rarely.
+// This test fails as soon as a code change causes a planted bug to no longer match the code. `make planted` would notice too, but runs rarely.
 func TestEveryBugStillHasItsCodeAndItsTest(t *testing.T) {
 	t.Chdir("../..")
 	if err := checkPatterns(); err != nil {
@@ -26,7 +26,8 @@ func TestEveryBugStillHasItsCodeAndItsTest(t *testing.T) {
 }
 
 func TestEveryGuaranteeHasABug(t *testing.T) {
-	// One entry for each guarantee in the page's table, in order: a phrase from the guarantee, and a planted bug that violates it.
+	// This list has one entry for each guarantee in the page's table, in the same order. An entry holds a phrase from
+	// the guarantee, and the name of a planted bug that violates the guarantee.
 	covered := []struct{ words, bug string }{
 		{"A receipt means durable", "the log is written without a sync"},
 		{"stored once", "ids are not remembered"},

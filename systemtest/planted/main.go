@@ -134,7 +134,7 @@ func runTest(ctx context.Context, tree string, b bug) (passed bool, output strin
 	return runErr == nil, output, nil
 }
 
-// copyTree copies the module, without hidden folders, binaries, npm packages and data folders.
+// copyTree copies the module. It skips hidden folders, binaries, npm packages and data folders.
 func copyTree(to string) error {
 	return filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

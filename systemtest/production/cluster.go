@@ -23,10 +23,10 @@ import (
 	"github.com/waystation/waystation/node/program"
 )
 
-// Nodes is the size of a cluster.
+// Nodes is the number of nodes in a cluster.
 const Nodes = 3
 
-// The files that all clusters of one folder share.
+// Clusters that are started in the same folder share these files.
 const (
 	caFile       = "node-ca.pem"
 	adminKeyFile = "admin.key"
@@ -44,8 +44,8 @@ type Cluster struct {
 	names atomic.Int64
 }
 
-// Start starts a cluster with its files in dir, creates a namespace and its key, and then kills and restarts all nodes.
-// The given flags are passed to each node. The caller must call Stop.
+// Start starts a cluster that keeps its files in dir. It creates a namespace and its key, and then
+// kills and restarts all nodes. The given flags are passed to each node. The caller must call Stop.
 func Start(ctx context.Context, dir string, flags ...string) (*Cluster, error) {
 	if err := createSecrets(ctx, dir); err != nil {
 		return nil, err

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	os.Exit(testkit.RunTests(m, cluster.Stop, func() { os.RemoveAll(dir) }))
 }
 
-// awaitAnswer repeats a request until its answer contains want.
+// awaitAnswer repeats a request until its answer contains the wanted text.
 func awaitAnswer(t *testing.T, u production.User, method, path, body, want string) {
 	t.Helper()
 	web := &http.Transport{TLSClientConfig: testkit.Must(client.LoadTLS(u.CA, "", "")), DisableKeepAlives: true}
@@ -42,7 +42,7 @@ func awaitAnswer(t *testing.T, u production.User, method, path, body, want strin
 	})
 }
 
-// blockedTeam returns a team whose group g has a dead letter that blocks repo.
+// blockedTeam creates a namespace in which a dead letter of the group "g" blocks the given repository. It returns the namespace's administrator.
 func blockedTeam(t *testing.T, repo string) production.User {
 	team := testkit.Must(cluster.NewTeam(t.Context()))
 	testkit.Must(team.Run(t.Context(), "group", "create", "g", "--order-policy", "block", "--max-attempts", "1"))

@@ -17,7 +17,7 @@ import (
 //	POST /NAME/kill-one  kills the last node
 //	POST /NAME/start     starts the killed nodes, and waits until they serve
 //
-// The first request with a NAME starts that cluster. Each cluster has two partitions, and all share one certificate authority.
+// A cluster is started by the first request that uses its NAME. Each cluster has two partitions, and all share one certificate authority.
 type Service struct {
 	dir    string
 	server *httptest.Server
@@ -26,7 +26,7 @@ type Service struct {
 	clusters map[string]func() (*Cluster, error)
 }
 
-// Serve starts a service with its files in dir. The caller must call Stop.
+// Serve starts a service that keeps its files in dir. The caller must call Stop.
 func Serve(ctx context.Context, dir string) (*Service, error) {
 	if err := createSecrets(ctx, dir); err != nil {
 		return nil, err

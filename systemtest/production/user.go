@@ -18,17 +18,17 @@ type User struct {
 	GRPC string `json:"grpc"`
 	// HTTP has each node's host and port.
 	HTTP []string `json:"http"`
-	// CA is the file of the authority that has signed the nodes' certificate.
+	// CA is the path of the certificate of the authority that has signed the nodes' certificate.
 	CA      string `json:"ca"`
 	Key     string `json:"key"`
 	KeyFile string `json:"key_file"`
-	// Namespace is the key's namespace, so the user need not name it. It is empty for a key of the whole cluster.
+	// Namespace is the key's namespace, which requests use by default. It is empty if the key is valid for the whole cluster.
 	Namespace string `json:"namespace"`
 
 	cluster *Cluster
 }
 
-// Flags returns the flags with which a command connects.
+// Flags returns the command-line flags for connecting to the cluster as this user.
 func (u User) Flags() []string {
 	return []string{"--addr", u.GRPC, "--tls-ca", u.CA, "--key-file", u.KeyFile}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/systemtest/production"
 )
 
-// faults kills processes while the pushes continue.
+// The faults type kills processes while the test keeps pushing.
 type faults struct {
 	fleet  *production.Cluster
 	client *client.Client
@@ -71,7 +71,7 @@ func (f *faults) leader(ctx context.Context) *fleet.Node {
 	return f.fleet.Node(status.Nodes[i].Name)
 }
 
-// killSenders kills the outbox's sending process at random moments until ctx ends. The next push starts another.
+// killSenders kills the outbox's sending process at random moments until ctx ends. The next push starts a new sending process.
 func (f *faults) killSenders(ctx context.Context, meanPause time.Duration) {
 	random := rand.New(rand.NewPCG(*seed, 2))
 	for cadence.Sleep(ctx, time.Duration(random.Int64N(int64(2*meanPause)))) {

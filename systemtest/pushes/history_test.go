@@ -16,13 +16,13 @@ const mainRef = "refs/heads/main"
 // mark is the number by which git fast-import identifies an object. 0 means no object.
 type mark int
 
-// push moves a ref to an object, or deletes it.
+// push describes a Git push that points a ref to an object, or deletes the ref.
 type push struct {
 	ref string
 	to  mark
 }
 
-// history is a generated stream for git fast-import, and the pushes that send its commits one by one.
+// history holds a generated input stream for git fast-import. It also lists the pushes that send the stream's commits one by one.
 type history struct {
 	stream bytes.Buffer
 	pushes []push
@@ -75,7 +75,7 @@ func (h *history) everyFile() {
 	h.advance(changes)
 }
 
-// merge pushes a branch while main moves on, merges the branch, and deletes it.
+// merge generates pushes to a side branch and to the main branch. It then merges the side branch and deletes it.
 func (h *history) merge() {
 	h.counts["merges"]++
 	ref, tip, all := fmt.Sprintf("refs/heads/тема/%d", h.last), h.head, ""
@@ -121,7 +121,7 @@ func (h *history) signature() string {
 	return fmt.Sprintf("Zoë 李 <zoe@example.com> %d +0000", 1_700_000_000+int(h.last))
 }
 
-// changes writes or deletes up to three files.
+// The changes method returns git fast-import commands that write or delete up to three files.
 func (h *history) changes() (commands string) {
 	for range 1 + h.random.IntN(3) {
 		name := fmt.Sprintf("src/%d/%d.go", h.random.IntN(10), h.random.IntN(10))

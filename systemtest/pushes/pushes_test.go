@@ -30,9 +30,9 @@ var (
 const (
 	repo      = "acme/api"
 	outboxDir = "outbox"
-	// killEvery is the number of pushes between two kills of a node.
+	// The test kills a node after every killEvery pushes.
 	killEvery = 100
-	// patience is how long the test waits for progress by the workers before it fails.
+	// patience is the test's timeout: the test fails if the workers make no progress for this long.
 	patience = 3 * time.Minute
 )
 
@@ -72,7 +72,7 @@ func TestEveryPushArrivesOnceAndInOrder(t *testing.T) {
 	reportTimes(t, hooked, plain)
 }
 
-// createRepositories imports the history and creates the two target repositories. It returns the expected update of each push.
+// createRepositories imports the history and creates the two target repositories. It returns, for each push, the update that the workers should see.
 func createRepositories(t *testing.T, box sandbox, h *history) (updates []update) {
 	box.must(t, "git", "config", "--global", "receive.autoGC", "false") // prevent garbage collection in the background
 	for _, name := range []string{"source.git", "hooked.git", "plain.git"} {
@@ -110,8 +110,8 @@ func startCluster(t *testing.T, box sandbox, groups ...string) *faults {
 	return &faults{fleet: cluster, client: c, box: box}
 }
 
-// pushAll pushes each update to both repositories during the faults, and returns how long the pushes took. It
-// returns when all nodes are back.
+// pushAll pushes each update to both repositories while processes are being killed, and returns how
+// long the pushes took. It returns when all nodes are running again.
 func pushAll(t *testing.T, f *faults, updates []update) (hooked, plain []time.Duration) {
 	var nodeFaults, senderFaults sync.WaitGroup
 	kills := make(chan bool, 2) // buffered, so that the first kill and the kill of all nodes are never skipped

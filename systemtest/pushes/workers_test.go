@@ -19,8 +19,8 @@ import (
 // update describes one push and its resulting tree. The tree is empty if the push deletes the ref.
 type update struct{ ref, old, new, tree string }
 
-// applier is a worker that rebuilds the Git trees from the packets alone. It applies each diff to the tree that
-// it has computed for the diff's base. It compares the result of packet N with push N.
+// applier is a worker that rebuilds the Git trees from the packets alone. It applies each diff to the tree
+// that it has computed for the diff's base. It checks that packet N produces the same result as push N.
 type applier struct {
 	box   sandbox
 	want  []update
@@ -93,8 +93,8 @@ func startApplier(t *testing.T, box sandbox, c *client.Client, group string, wan
 	return a
 }
 
-// startCheckouts runs `work --checkout` without an origin until the test ends. Its command prints the packet's
-// sequence, and the tree of the files that it finds.
+// startCheckouts runs `work --checkout` until the test ends. The worker has no Git origin to fetch
+// from. For each packet, its command prints the sequence and the id of the checked-out Git tree.
 func startCheckouts(t *testing.T, box sandbox, waystation string, worker production.User, group string) (stdout, stderr *testkit.Buffer) {
 	cmd := box.command(waystation, "work", "--group", group, "--checkout", "--",
 		"sh", "-ec", `git add --all; echo "$WAYSTATION_SEQUENCE $(git write-tree)"`)

@@ -20,8 +20,8 @@ const (
 	managedMidRun    = 2 // the run starts at level 7
 )
 
-// seedSettings returns the settings of a seed in TestSeeds. Every second seed gives a managed run, and a third of the
-// managed runs are also costly runs. Managed runs flip no bits on disk, because their oracle reads much of the stored state.
+// seedSettings returns the settings of a seed in TestSeeds. Every second seed gives a managed run, and a third of the managed
+// runs are also costly runs. No bits are flipped on disk in a managed run, because their oracle reads much of the stored state.
 func seedSettings(seed uint64) settings {
 	s := newSettings(seed)
 	switch {

@@ -19,7 +19,7 @@ import (
 // A costly run is a managed run that uses the features for costly work (feature level 11). This file has its settings and
 // packets. See also loan_test.go (limits), output_test.go (live output), oraclenewest_test.go and oracleunordered_test.go.
 
-// costlyState is the part of the world that only costly runs use.
+// costlyState holds the fields of the world that are used only in a costly run.
 type costlyState struct {
 	plans     map[leaseID]*workPlan
 	unordered map[string]*sentPacket // by repository
@@ -34,7 +34,7 @@ type leaseID struct {
 	token repository.Token
 }
 
-// workPlan holds the extra fields that a worker adds to every settlement of one lease, including stale and repeated settlements.
+// workPlan holds extra fields for the settlements of one lease. The worker adds them to each of these settlements, even to stale and repeated ones.
 type workPlan struct {
 	next   []nextPacket
 	cost   *uint32
@@ -51,7 +51,7 @@ const (
 	nextProducer      = "a worker"
 )
 
-// costly turns the settings of a managed run into a costly run. Most such runs have two partitions, which must share the limits.
+// costly converts the settings of a managed run to the settings of a costly run. Most costly runs have two partitions, which must share the limits.
 func (s settings) costly() settings {
 	r := rand.New(rand.NewPCG(s.Seed, 17))
 	s.Costly, s.LevelInstantMarks, s.Groups, s.WindowMs = 1, 1, oneOf(r, 1, 2, 2, 2), oneOf(r, 1000, 10_000)
@@ -72,7 +72,7 @@ func (w *world) isCostly(id repository.GroupID) bool {
 	return w.settings.Costly > 0 && (id > 1 || w.settings.Managed == managedFromStart)
 }
 
-// completeCostly chooses a group's settings of level 11. The limits are low, because a run lasts only for seconds.
+// completeCostly chooses the group settings that feature level 11 has added. The limits are low, because a run lasts only for seconds.
 func (w *world) completeCostly(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<48)
 	if w.settings.Growing > 0 && (w.settings.Seed+uint64(c.ID))%3 > 0 {
@@ -114,8 +114,8 @@ func (w *world) newCostlyPacket(g storage.RaftGroupID, repo, sender string, r *r
 	return p
 }
 
-// planWork chooses the workPlan of a new lease. A packet that a settlement has published gets no next packets
-// itself, because with several groups the number of packets would grow without limit.
+// planWork chooses the workPlan of a new lease. If a packet was itself published by a settlement, the plan adds
+// no next packets to it. Otherwise the number of packets would grow without limit when there are several groups.
 func (d *partitionLeader) planWork(h *heldLease) {
 	w, id := d.g.w, leaseID{laneKey{h.group, h.repo}, h.token}
 	if !d.costlyLevel() || w.plans[id] != nil {
@@ -155,8 +155,8 @@ func (w *world) addPlan(s *repository.Settle) {
 	}
 }
 
-// publishNext adds a settlement's next packets to the model, for the packets that were really settled. checkStored then
-// detects whether Apply has published too few or too many.
+// publishNext adds a settlement's next packets to the model, but only if their parent packet was
+// really settled. checkStored later detects whether Apply has published too few or too many packets.
 func (e *entryCheck) publishNext(s *repository.Settle, settled []repository.Seq) {
 	for i := range s.Results {
 		x := e.w.planOf(s).next[i]
@@ -173,14 +173,14 @@ func (e *entryCheck) publishNext(s *repository.Settle, settled []repository.Seq)
 // unorderedID is the id of every unordered packet. The packets are still distinct, because they are sent to different repository names.
 const unorderedID = "question"
 
-// unorderedNames returns the repository names of a partition's unordered packets, without a namespace.
+// unorderedNames returns the repository names of a partition's unordered packets. The names have no namespace prefix.
 func unorderedNames(g int) []string {
 	return []string{wire.UnorderedRepo(fmt.Sprintf("g%d/r0", g), unorderedID), wire.UnorderedRepo(fmt.Sprintf("g%d/r1", g), unorderedID)}
 }
 
 func isUnordered(repo string) bool { return strings.Contains(repo, wire.UnorderedMarker) }
 
-// orderedRepos is liveRepos without the unordered packets.
+// orderedRepos is like liveRepos, but returns only the repositories of ordered packets.
 func (w *world) orderedRepos(g int) []string { return slices.DeleteFunc(w.liveRepos(g), isUnordered) }
 
 // sendUnordered sends the unordered packet that n selects. The set of packets is small, so that each packet is

@@ -13,14 +13,14 @@
 // compares what nodes and clients see with its own model of the committed state (promises P1 to P4
 // and P7 in docs/ARCHITECTURE.md).
 //
-// Every other seed is managed: it uses namespaces, filters, pauses, seeks, purges, cancellations and
-// schedules. catalog_test.go begins that part, and oraclemanaged_test.go its checks. A third of those seeds are
-// also costly: they use the features of level 11, which costly_test.go begins.
+// Every second seed gives a managed run, which uses namespaces, filters, pauses, seeks, purges, cancellations
+// and schedules. See catalog_test.go for these runs, and oraclemanaged_test.go for their checks. A third of
+// the managed runs are also costly runs, which use the features of level 11: see costly_test.go.
 //
-// A zoned run (zone_test.go) has delays between zones, loses zones and links, and prefers and drains zones.
+// In a zoned run (zone_test.go), messages between zones are delayed, and zones and links fail. Such a run also changes which zones are preferred or drained.
 //
-// Start with run in run_test.go. op_test.go lists the ops, world_test.go dispatches them, and
-// oracle_test.go begins the checks.
+// Start with the function run in run_test.go. op_test.go lists the ops, and world_test.go
+// dispatches them. The checks begin in oracle_test.go.
 //
 // Scripts in testdata depend on the op names and the field names of settings. A seed gives the same
 // run only while the order of random draws stays the same.

@@ -85,8 +85,8 @@ func newDriver(w *world) *driver {
 	}
 	if w.settings.Costly > 0 {
 		d.weights[opDeliverLoan], d.weights[opWriteOutput], d.weights[opFollow], d.weights[opSendUnordered] = 30, 6, 4, 0.3
-		// Run these ops more often, because grants and seeks take extra steps in a costly run. Otherwise few packets
-		// would be granted between the faults.
+		// Run these ops more often, because each grant and each seek takes extra steps in a costly
+		// run. Otherwise few packets would be granted between the faults.
 		for _, k := range []opKind{opPull, opRequest, opReply, opPropose, opApply, opWrite, opSync, opMaintain} {
 			d.weights[k] *= 2.5
 		}

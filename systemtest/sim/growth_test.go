@@ -37,7 +37,7 @@ func (d *partitionLeader) onGrown(key laneKey, res *repository.GrantResult, give
 	}
 }
 
-// add appends the new packets of a later delivery with the same lease token.
+// add extends the lease when a later delivery has the same lease token. It appends only the packets that are new.
 func (h *heldLease) add(seqs []repository.Seq) {
 	for _, seq := range seqs {
 		if seq > h.items[len(h.items)-1] {
@@ -46,8 +46,8 @@ func (h *heldLease) add(seqs []repository.Seq) {
 	}
 }
 
-// grow checks a grant that extends a live lease. The added packets must directly follow the leased packets (promises P2
-// and P4). The lane must have no rule that counts leases.
+// grow checks a grant that extends a live lease. The added packets must directly follow the leased
+// packets (promises P2 and P4). The group must not have a limit, a hold or a NewestBy setting.
 func (e *entryCheck) grow(c *repository.Grant, r *repository.GrantResult) {
 	w, repo, cfg := e.w, string(c.Repo), e.consumers[c.Group]
 	l := e.lane(c.Group, repo)

@@ -63,8 +63,8 @@ func (w *world) heal() error {
 	return nil
 }
 
-// finish runs fault-free rounds until no work is left. It fails after 300 rounds without progress. A run with
-// zones gets extra rounds, because leaders wait before they return to a zone.
+// The finish method executes rounds without faults until no work is left. It fails after 300 rounds
+// without progress. A run with zones gets extra rounds, because leaders wait before they return to a zone.
 func (w *world) finish(do func(op) error) error {
 	patience := 300
 	if w.settings.Zones > 0 {
@@ -359,7 +359,7 @@ func (w *world) unfinishedWork() string {
 	return ""
 }
 
-// unsettledPacket describes a packet that some group still has to settle, or returns "".
+// unsettledPacket returns a description of a packet that some group still has to settle. It returns "" if there is no such packet.
 func (w *world) unsettledPacket() string {
 	for g := 1; g <= w.settings.Groups; g++ {
 		if repo, seq := w.oracle.groups[storage.RaftGroupID(g)].firstUnsettled(w, g); repo != "" {

@@ -20,7 +20,7 @@ type partitionLeader struct {
 	settles        []settleCommand
 	grants         []grantCommand
 	commands       []leaderCommand
-	filterCommands []leaderCommand          // commands that each get their own entry
+	filterCommands []leaderCommand          // each of these commands is proposed in a separate entry
 	groups         []repository.GroupConfig // the groups that commands will create
 	configured     bool
 	maintaining    bool // a maintenance command is pending
@@ -132,8 +132,8 @@ func (d *partitionLeader) canPropose() bool {
 	return len(d.inFlight) <= d.g.w.settings.Pipelined && (!d.configured || d.batcher.Packets()+len(d.settles)+len(d.grants)+len(d.commands)+len(d.filterCommands) > 0)
 }
 
-// proposeNext builds an entry from the queued packets and commands and proposes it, unless too many
-// are in flight.
+// proposeNext builds an entry from the queued packets and commands, and proposes it. It does
+// nothing if too many entries are in flight.
 func (d *partitionLeader) proposeNext() bool {
 	if !d.canPropose() {
 		return false

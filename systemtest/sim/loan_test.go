@@ -11,7 +11,8 @@ import (
 // Apply must enforce a group's limits regardless of the leaders' proposals. To test this, the simulated leaders
 // propose grants without having borrowed a share of the limit. They also borrow and return random amounts.
 
-// loanMessage is a request to a group's home partition. If the lend field is nil, it instead carries an answer or a hold to a partition.
+// loanMessage is a message between partitions. If loanMessage.lend is set, it is a request to a group's home partition.
+// Otherwise it carries the answer to such a request, or announces a hold.
 type loanMessage struct {
 	to     storage.RaftGroupID
 	lend   *repository.Lend
@@ -71,7 +72,8 @@ func (d *partitionLeader) borrow(x *repository.Borrow, done func(*repository.Res
 	d.submit(func(b *repository.EntryBuilder) { b.AddBorrow(x) }, func(e *entryCheck) { e.learnHold(x.Group, x.Loan.Hold) }, done)
 }
 
-// askHome reports the partition's current loan to the group's home partition, and asks to borrow enough for more packets of the given cost.
+// askHome reports the partition's current loan to the group's home partition. It also asks to borrow enough of the
+// limits for the given number of additional packets, each of which has the given cost.
 func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	w := d.g.w
 	a, limited := d.g.part.machine.Allowance(id, w.logNow(d.g))
@@ -85,7 +87,7 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	w.sendLoan(loanMessage{to: storage.RaftGroupID(repository.HomeOf(id, w.settings.Groups)) + 1, lend: x})
 }
 
-// giveBack sometimes returns the unused shares of the partition's groups.
+// giveBack sometimes returns unused shares of the group limits, which this partition has borrowed from the home partitions.
 func (d *partitionLeader) giveBack() {
 	w, m := d.g.w, d.g.part.machine
 	if w.catalog.healing && w.unsettledPacket() == "" {
@@ -105,7 +107,7 @@ func (d *partitionLeader) giveBack() {
 	}
 }
 
-// spreadHolds tells the other partitions of the holds that an entry has started.
+// spreadHolds notifies the other partitions that an entry has put the given groups on hold.
 func (d *partitionLeader) spreadHolds(groups []repository.GroupID) {
 	for _, id := range groups {
 		a, _ := d.g.part.machine.Allowance(id, 0)
@@ -132,7 +134,7 @@ func (d *partitionLeader) nextCost(key laneKey) (cost uint32, of repository.Seq)
 	return wire.CostOf(data), next.Seq
 }
 
-// recharge proposes to count a redelivered lease against the group's limits at the current time, instead of the time of its grant.
+// recharge proposes a new charge time for a redelivered lease. The lease then counts against the group's limits as if it had been granted now.
 func (d *partitionLeader) recharge(l *openLease) {
 	if d.costlyLevel() {
 		d.submit(func(b *repository.EntryBuilder) { b.AddRecharge(l.key.group, []byte(l.key.repo), l.token) }, func(e *entryCheck) { e.recharge(l.key, l.token) }, nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster/replica"
 )
 
-// raftGroupMover is a raft group's mover on the node that leads the group.
+// raftGroupMover changes a raft group's configuration to match the placement map. It runs on the node that leads the group.
 type raftGroupMover struct {
 	mover   *mover.Mover
 	results []moveResult

@@ -59,10 +59,10 @@ const (
 	opRestore                       // the stopped node a starts on an old copy of its data folder
 	opFetch                         // node a reads the entries of its fetch job b, or reports them if they are read
 	opManage                        // an operator acts through the leader of group b on node a, chosen by n
-	opDeliverLoan                   // deliver the loan message at index a, to node c if it is a leader; b selects the outcome
-	opWriteOutput                   // worker a writes output, chosen by n
-	opFollow                        // a reader of output, chosen by n, reads from node a
-	opSendUnordered                 // the leader of group b on node a gets an unordered packet, chosen by n
+	opDeliverLoan                   // deliver loan message number a; node c gets it if that node is a leader; b selects the outcome
+	opWriteOutput                   // worker a writes live output; n selects the write
+	opFollow                        // a reader reads live output from node a; n selects the reader
+	opSendUnordered                 // send an unordered packet to the leader of group b on node a; n selects the packet
 	opZoneFault                     // inject fault c into zone a; b is the other zone of a cut link; n selects the unsynced writes that survive
 	opSetZones                      // node a asks meta to prefer the zones in b and drain the zones in c; each decimal digit is one zone
 	opKindCount

@@ -41,13 +41,13 @@ type groupModel struct {
 	// replica was lost. The same is true of all entries up to onceDurableTo.
 	onceDurable   map[[2]uint64]bool
 	onceDurableTo uint64
-	// lostLogs holds the logs of lost replicas, as they were synced before the loss.
+	// lostLogs holds, for each lost replica, the part of its log that was synced before the loss.
 	lostLogs []logModel
 	managed  *managedModel
 	// mustSurvive is true while every configuration must survive the loss of a zone: see noteSurvival.
 	mustSurvive bool
 
-	forgottenSeq repository.Seq // at level 13, the highest sequence of a forgotten repository
+	forgottenSeq repository.Seq // the highest sequence that any forgotten repository had; used at feature level 13
 }
 
 // appliedEntry is the fingerprint of an applied entry, with the state's checksum after it.

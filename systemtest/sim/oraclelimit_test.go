@@ -11,12 +11,13 @@ import (
 // checks their sum at every grant. A grant counts for one period of the limit, measured in its own partition's
 // log time. Unless a clock jumps, this is at least one period of real time.
 
-// chargeModel is one charge against a group's limits: a lease, or the amount by which a packet exceeded its estimated cost.
+// chargeModel is one charge against a group's limits. The charge is either for a lease, or for the amount by which a packet exceeded its estimated cost.
 type chargeModel struct {
 	partition     storage.RaftGroupID
 	atMs          int64
 	packets, cost uint64
-	// A debt counts only in its own partition, because other partitions may have used their shares before they learned of the debt.
+	// These fields mark the charge as a debt. A debt counts only in its own partition, because other partitions may
+	// have used their shares of the limit before they learned of the debt.
 	packetsOwed, costOwed bool
 	lane                  *laneModel // the leased lane; nil if the charge is not for a lease
 	token                 repository.Token
@@ -31,14 +32,14 @@ func (e *entryCheck) correctsLimits() bool {
 	return e.m.Config().FeatureLevel >= repository.LevelCombined
 }
 
-// learnResumes updates the model's hold from the resume counter in a group's new settings.
+// learnResumes ends the model's hold if the group's new settings show that the group was resumed.
 func (e *entryCheck) learnResumes(c *repository.GroupConfig) {
 	if e.correctsLimits() {
 		e.learnHold(c.ID, repository.Hold{Resumes: c.Resumes})
 	}
 }
 
-// learnHold records that the partition knows of a hold, or of a resume, which ends all earlier holds.
+// learnHold records that the partition has learned that a group was put on hold or was resumed. Resuming a group ends all its earlier holds.
 func (e *entryCheck) learnHold(id repository.GroupID, h repository.Hold) {
 	if g := e.managed.groups[id]; g != nil && h.Resumes >= g.holdResumes {
 		if h.Resumes > g.holdResumes {
@@ -49,7 +50,7 @@ func (e *entryCheck) learnHold(id repository.GroupID, h repository.Hold) {
 	}
 }
 
-// charge records a new lease, and checks the group's limits over all partitions.
+// The charge method records a new lease. It checks that all partitions together stay within the group's limits.
 func (e *entryCheck) charge(g *consumerModel, l *laneModel, repo string) {
 	w, c := e.w, e.consumers[g.id]
 	l.charge = &chargeModel{partition: e.partition, atMs: e.timeMs, packets: uint64(len(l.items)), lane: l, token: l.token, epoch: g.holdEpoch}

@@ -54,7 +54,7 @@ type consumerModel struct {
 	since    uint64   // the entry that created it
 	sought   bool     // a seek has replaced its start
 	requests []uint64 // of its marks
-	// The epoch of the newest hold that the partition knows of, and the latest end of all its holds.
+	// holdEpoch is the epoch of the newest hold that the partition knows of. heldUntilMs is the time at which the last of its holds ends.
 	holdEpoch   uint64
 	holdResumes uint32 // the highest resume counter that the partition has seen
 	heldUntilMs int64
@@ -106,7 +106,7 @@ type entryCheck struct {
 	scheduledSeen int
 	outputsSeen   int
 	supersessions []supersession
-	forgotten     []string // the repositories whose records the entry deletes
+	forgotten     []string // the repositories whose records are deleted by this entry
 	reordered     bool     // a packet was superseded, or published by a settlement
 }
 

@@ -21,8 +21,8 @@ type redriveModel struct {
 	atMs int64
 }
 
-// passes reports whether this purge or seek removes a packet from a lane. For a packet that was redriven in
-// place, the time of the redrive counts as its arrival time.
+// The passes method reports whether this purge or seek removes a packet from a lane. For a packet
+// that was redriven in place, the time of the redrive counts as its arrival time.
 func (x *markModel) passes(l *laneModel, r *repoModel, seq repository.Seq) bool {
 	switch purge, again := x.Kind == repository.MarkPurge, l.inPlace[r.bySeq[seq].priority]; {
 	case again.seq == seq && !l.ended[seq]:
@@ -80,8 +80,8 @@ func (e *entryCheck) mark(x repository.Mark) {
 	e.w.trace("marked %+v", x)
 }
 
-// restartLane applies a seek or purge to a lane's lease, block and parked state (docs/guides/control.md). A seek
-// ends all three. A purge ends them only for the packets that it removes.
+// restartLane applies a seek or a purge to a lane (docs/guides/control.md). A seek ends the lane's
+// lease, its blocked state and its parked state. A purge ends them only for the packets that it removes.
 func (e *entryCheck) restartLane(k laneKey, seek bool) {
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	if open := l.openItems(); len(open) > 0 && (seek || l.passes(r, open[0])) {
@@ -95,8 +95,8 @@ func (e *entryCheck) restartLane(k laneKey, seek bool) {
 	}
 }
 
-// moveRedriven models the walk moving a packet from the head of a lane to the end. The walk may move only a packet that
-// was redriven in place, and that no mark removes.
+// moveRedriven updates the model when a walk has moved a packet from the head of a lane to the end.
+// The move is allowed only if the packet was redriven in place, and no purge or seek removes it.
 func (e *entryCheck) moveRedriven(eff *repository.Effects) {
 	eff.Each(func(kind repository.OpKind, key, value []byte) {
 		if key[2] != tableRedriven || kind != repository.OpSetNew {
@@ -116,7 +116,7 @@ func (e *entryCheck) moveRedriven(eff *repository.Effects) {
 	})
 }
 
-// checkPending checks that a lane with a pending purge already reports its packets as if the purge were complete.
+// checkPending checks a lane whose purge is still pending. The lane must already report its packets as if the purge were complete.
 func (e *entryCheck) checkPending(k laneKey) {
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	if slices.ContainsFunc(l.marks, func(x markModel) bool { return x.Kind == repository.MarkSeek }) {

@@ -14,7 +14,7 @@ import (
 // also predicts which packets must be superseded, and which packets each delivery replaces. It makes no
 // prediction while a lane waits for a walk, because the outcome depends on the walk's progress.
 
-// costlyLane is the part of a lane's model that only costly runs use.
+// costlyLane holds the fields of a lane's model that are used only in a costly run (see costly_test.go).
 type costlyLane struct {
 	valued    map[repository.Seq]*valueModel
 	newest    map[string]repository.Seq // the newest packet for each NewestBy value
@@ -22,7 +22,7 @@ type costlyLane struct {
 	takenOut  map[repository.Seq]bool   // the packets that were superseded, or cancelled only in this group
 	outputs   map[repository.Seq]*outputModel
 	charge    *chargeModel // the charge of the latest lease
-	walking   bool         // the lane waits for a walk, possibly a walk that compares its packets
+	walking   bool         // the lane is waiting for a walk, which may also supersede some of its packets
 }
 
 func newCostlyLane() costlyLane {
@@ -32,20 +32,20 @@ func newCostlyLane() costlyLane {
 	}
 }
 
-// valueModel records how many packets a packet has superseded, and the oldest of them.
+// valueModel records how many packets a packet has superseded, and which of them is the oldest.
 type valueModel struct {
 	replaces uint64
 	oldest   repository.Seq
 }
 
-// supersession is an entry's record that a packet was superseded.
+// supersession describes one packet that an entry has superseded.
 type supersession struct {
 	laneKey
 	seq, successor repository.Seq
 	checked        bool
 }
 
-// valueOf returns the value by which a group compares a packet, or "".
+// valueOf returns the packet's value for the given NewestBy setting, or "" if the packet has no such value.
 func valueOf(newestBy string, p *sentPacket) string {
 	switch newestBy {
 	case "repo":
@@ -73,13 +73,13 @@ func (e *entryCheck) readSupersessions(eff *repository.Effects) {
 	})
 }
 
-// expiresNow reports whether a packet becomes a dead letter somewhere in the entry, without a settlement.
+// expiresNow reports whether any command of this entry turns the packet into a dead letter without a settlement.
 func (e *entryCheck) expiresNow(k laneKey, seq repository.Seq) bool {
 	return slices.ContainsFunc(e.expiries, func(y expiry) bool { return y.laneKey == k && y.seq == seq })
 }
 
-// supersede applies a lane's supersessions to the model. It applies only those whose successor is already accepted,
-// with at least the given sequence. A leased packet is left for later, unless its successor has revoked the lease.
+// supersede updates the model for the packets that this entry has superseded in a lane. It handles a packet only if its successor is already
+// accepted and has at least the given sequence. A leased packet is left for a later call, unless its successor has revoked the lease.
 func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	for i := range e.supersessions {
 		x := &e.supersessions[i]
@@ -112,7 +112,8 @@ func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	}
 }
 
-// supersedeByWalk models the superseding that maintenance does after a group is created, or after a seek has restored packets.
+// supersedeByWalk updates the model for the packets that maintenance has superseded. This happens after a group is
+// created, or after a seek has restored packets.
 func (e *entryCheck) supersedeByWalk() {
 	for _, x := range e.supersessions {
 		if l := e.lane(x.group, x.repo); !x.checked && l.walking {
@@ -121,7 +122,7 @@ func (e *entryCheck) supersedeByWalk() {
 	}
 }
 
-// supersedeRevoked supersedes outdated packets that lost their lease when another packet of that lease was cancelled.
+// supersedeRevoked supersedes outdated packets whose lease was revoked. A lease is revoked when another of its packets is cancelled.
 func (e *entryCheck) supersedeRevoked() {
 	for _, x := range e.res.Revoked {
 		if x.Cause == repository.RevokedByCancel {
@@ -130,7 +131,7 @@ func (e *entryCheck) supersedeRevoked() {
 	}
 }
 
-// isSkipped reports whether the committed state leaves out a packet that is above its lane's cursor.
+// isSkipped reports whether the group's lane will skip a packet, according to the committed state. The packet must be above the lane's cursor.
 func (e *entryCheck) isSkipped(g *consumerModel, p *sentPacket, seq repository.Seq) bool {
 	partition := binary.BigEndian.AppendUint16(nil, uint16(partitionOf(e.partition)))
 	group, repo := binary.BigEndian.AppendUint32(nil, uint32(g.id)), []byte(escapeRepo(p.repo)+"\x00\x01")
@@ -148,7 +149,7 @@ func (e *entryCheck) isSkipped(g *consumerModel, p *sentPacket, seq repository.S
 	return false
 }
 
-// stopSuperseded ends the lease of a superseded packet, if Apply has revoked it for that reason.
+// stopSuperseded ends a packet's lease in the model, if Apply has revoked the lease because the packet was superseded.
 func (e *entryCheck) stopSuperseded(x *supersession) bool {
 	i := slices.IndexFunc(e.res.Revoked, func(y repository.Revocation) bool {
 		return y.Cause == repository.RevokedBySuccessor && y.Group == x.group && y.Repo == x.repo && y.Seq == x.seq
@@ -161,7 +162,8 @@ func (e *entryCheck) stopSuperseded(x *supersession) bool {
 	return true
 }
 
-// compareArrival checks that a new packet supersedes the previous packet with the same value, if that packet may be superseded.
+// compareArrival checks that a new packet has superseded the previous packet that has the same NewestBy value. The
+// check applies only if the previous packet may be superseded.
 func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq repository.Seq) {
 	k, l, c := laneKey{g.id, p.repo}, e.lane(g.id, p.repo), e.consumers[g.id]
 	value := valueOf(c.NewestBy, p)
@@ -187,7 +189,8 @@ func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 		(e.w.settings.Combined > 0 || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].priority].seq != seq)
 }
 
-// couldStopNewer reports whether a redriven packet that has failed again could block or park newer packets in a group with NewestBy.
+// couldStopNewer reports whether a dead letter could block or park newer packets. It returns true only if the group
+// uses NewestBy, and the dead letter comes from a redriven packet that has failed again.
 func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	l, r, c := t.lane(k.group, k.repo), t.repos[k.repo], t.consumers[k.group]
 	stops := c.OrderPolicy == repository.OrderBlock
@@ -197,7 +200,8 @@ func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	return stops && r.redriven[dead] && c.NewestBy != ""
 }
 
-// checkNewest checks that a granted packet is neither outdated nor debounced, and that the grant correctly reports the packets it replaces.
+// checkNewest checks that a granted packet is neither outdated nor debounced. It also checks that the grant correctly
+// reports which packets the granted packet replaces.
 func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	l, r, c := e.lane(k.group, k.repo), e.repos[k.repo], e.consumers[k.group]
 	p, v := r.bySeq[x.Seq], l.valued[x.Seq]
@@ -214,7 +218,7 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	for seq := x.Seq + 1; seq <= r.head && e.w.settings.Combined > 0; seq++ { // an overdue later packet also ends this packet's debounce
 		if later := l.valued[seq]; !l.ended[seq] && later != nil {
 			oldest = min(oldest, later.oldest)
-		} else if !l.ended[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != "" { // this packet replaces packets from before a walk, so assume the oldest
+		} else if !l.ended[seq] && valueOf(c.NewestBy, r.bySeq[seq]) != "" { // the model does not know what this packet replaces, so assume the oldest
 			oldest = r.floor + 1
 		}
 	}
@@ -239,7 +243,8 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	e.w.count(debounceCut, !quiet)
 }
 
-// checkSupersessions checks, at the end of an entry, that each supersession had a cause, is counted once, and is visible.
+// checkSupersessions runs at the end of an entry. Each superseded packet must have been superseded for a valid reason,
+// must be counted once, and must have the status "superseded".
 func (e *entryCheck) checkSupersessions() {
 	counts := map[repository.GroupID]int{}
 	for _, x := range e.res.Superseded {
@@ -265,7 +270,7 @@ func (e *entryCheck) checkSupersessions() {
 	}
 }
 
-// cancelInGroup checks a cancel in one group, which is the only command in its entry. checkGroups then finds any change to the other groups.
+// cancelInGroup checks a command that cancels a packet in one group. The command is alone in its entry, so checkGroups detects any change to other groups.
 func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 	k, out := laneKey{x.Group, string(x.Repo)}, &e.res.Withdrawn[0]
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
@@ -300,6 +305,6 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 	e.w.count(cancelledInGroup, waits)
 }
 
-// mayStayOut records the packets that a seek need not restore in a lane that filters by kind. Below level 13, the seek
-// restores a superseded or cancelled packet only if the cursor has passed the packet.
+// mayStayOut records which packets a seek does not have to restore. This concerns lanes that filter by kind.
+// Below level 13, the seek restores a superseded or cancelled packet only if the cursor has passed the packet.
 func (l *laneModel) mayStayOut() { maps.Copy(l.leftDuringWalk, l.takenOut) }

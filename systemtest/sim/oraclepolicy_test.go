@@ -38,8 +38,8 @@ func unescapeRepo(escaped []byte) string {
 	return strings.ReplaceAll(string(escaped), "\x00\xff", "\x00")
 }
 
-// recordDeadLetters updates the lanes' dead letters. A dead letter may be removed only by a command about it, or by a
-// newer dead letter of the same packet. Dead letters expire only at the end of a costly run.
+// recordDeadLetters updates the lanes' dead letters. A dead letter may be removed only by a command that refers
+// to it, or by a newer dead letter of the same packet. Dead letters expire only at the end of a costly run.
 func (e *entryCheck) recordDeadLetters() {
 	last := map[deadLetterWrite]repository.Reason{}
 	for _, x := range e.deadWrites {

@@ -8,7 +8,7 @@ import (
 
 type repoModel struct {
 	head      repository.Seq
-	floor     repository.Seq // a recreated unordered repository uses only sequences above this
+	floor     repository.Seq // if an unordered packet's repository is created again, its sequences must be higher than this value
 	bySeq     map[repository.Seq]*sentPacket
 	atMs      map[repository.Seq]int64 // log time at which the packet was accepted
 	byID      map[string]packetIDModel

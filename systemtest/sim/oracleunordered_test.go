@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// readForgotten lists the repositories whose record the entry deletes.
+// readForgotten collects the repositories whose records are deleted by this entry.
 func (e *entryCheck) readForgotten(eff *repository.Effects) {
 	eff.Each(func(kind repository.OpKind, key, _ []byte) {
 		if key[2] == tableRepo && kind == repository.OpDelete {
@@ -20,8 +20,8 @@ func (e *entryCheck) readForgotten(eff *repository.Effects) {
 	})
 }
 
-// forget checks that a deleted repository record was no longer needed, and resets the repository's model. The
-// model keeps the old packets, because lagging replicas still serve them.
+// The forget method checks that a deleted repository record was no longer needed, and resets the
+// repository's model. The model keeps the old packets, because lagging replicas still serve them.
 func (e *entryCheck) forget(repo string) {
 	ns, r := namespace.Of(repo), e.repos[repo]
 	if !e.hasNamespace(ns) {
@@ -59,8 +59,8 @@ func (e *entryCheck) forget(repo string) {
 	e.w.acted[repoForgotten]++
 }
 
-// leftoverCostly describes a record that should have expired. It looks for lane gaps, NewestBy values and
-// outputs, and for records of unordered packets that are neither stored nor dead letters.
+// leftoverCostly returns a description of a record that should have expired, or "" if there is none. It looks for lane gaps, NewestBy
+// values and outputs. It also looks for records of an unordered packet, unless that packet is still stored or is a dead letter.
 func (t *groupModel) leftoverCostly(w *world, g storage.RaftGroupID) string {
 	// Search for a name only if it is gone from both namespaces, because the plain name is a substring of the namespaced name.
 	gone := slices.DeleteFunc(w.liveRepos(int(g)), func(repo string) bool {

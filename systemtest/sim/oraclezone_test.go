@@ -12,7 +12,8 @@ import (
 // zoneOfReplica returns a replica's zone. It works even after a data folder is wiped, because the first byte of a node's id is its machine number.
 func (w *world) zoneOfReplica(id storage.ReplicaID) int { return w.zoneOf(int(w.replicaNodes[id][0])) }
 
-// survivesZones reports whether a raft configuration keeps its majority after the loss of any one zone. In a joint configuration, both voter sets must.
+// survivesZones reports whether a raft configuration keeps its majority after the loss of any one zone. In a joint
+// configuration, both sets of voters must keep their majority.
 func (w *world) survivesZones(c replica.Conf) bool {
 	for zone := range w.settings.Zones + 1 {
 		for _, voters := range [][]storage.ReplicaID{c.Voters, c.Outgoing} {
@@ -25,8 +26,8 @@ func (w *world) survivesZones(c replica.Conf) bool {
 	return true
 }
 
-// noteSurvival records the groups that must survive the loss of a zone. A group qualifies once it has reached a
-// placement that survives such a loss, and for as long as all later placements also survive it.
+// noteSurvival records which raft groups must survive the loss of a zone. This requirement begins once a group has
+// reached a placement that survives such a loss. It ends if the group gets a placement that does not survive such a loss.
 func (o *oracle) noteSurvival(v *meta.View) {
 	for _, p := range v.Placements {
 		var wanted replica.Conf
@@ -40,8 +41,8 @@ func (o *oracle) noteSurvival(v *meta.View) {
 	}
 }
 
-// unsettledZones describes a raft group that is not yet placed as well as possible, or returns "". Such a group
-// would needlessly fail with one zone, or has its leader outside the best zone. All nodes must be running.
+// unsettledZones returns a description of a badly placed raft group, or "" if there is none. A group is badly placed if
+// the loss of one zone would needlessly stop it, or if its leader is outside the best zone. All nodes must be running.
 func (w *world) unsettledZones() string {
 	if w.settings.Zones == 0 {
 		return ""
@@ -71,7 +72,7 @@ func (w *world) unsettledZones() string {
 	return ""
 }
 
-// leaderOf returns the machine that leads a group in the highest term, or 0.
+// leaderOf returns the machine that leads a raft group, or 0 if there is none. If several machines claim to lead, the highest term wins.
 func (w *world) leaderOf(g storage.RaftGroupID) (machine int) {
 	var term uint64
 	for i := 1; i < len(w.nodes); i++ {

@@ -23,7 +23,8 @@ type outputModel struct {
 	writtenMs int64
 }
 
-// writeOutput writes output under a current or an ended lease. Some writes overlap earlier writes, and some follow a lost write.
+// writeOutput writes live output, using a lease that may already have ended. Sometimes it overlaps an earlier write,
+// and sometimes it acts as if the previous write was lost.
 func (x *worker) writeOutput(r *rand.Rand) bool {
 	leases := x.held
 	if r.IntN(6) == 0 {
@@ -57,7 +58,7 @@ func (e *entryCheck) writeOutput(c *repository.OutputWrite) {
 	e.outputsSeen++
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	stale := out.Code == repository.Stale || out.Code == repository.UnknownGroup
-	// The model has already ended a lease that a later command of this entry revokes.
+	// If a later command of this entry revokes the lease, the model has already ended that lease at this point.
 	revoked := slices.ContainsFunc(e.res.Revoked, func(x repository.Revocation) bool {
 		return x.Group == k.group && x.Repo == k.repo && x.Token == c.Token
 	})
@@ -81,7 +82,7 @@ func (e *entryCheck) writeOutput(c *repository.OutputWrite) {
 	}
 }
 
-// restartOutput empties the output of a packet that is granted.
+// restartOutput clears a packet's live output when the packet is granted.
 func (l *laneModel) restartOutput(origin repository.Seq) {
 	if o := l.outputs[origin]; o != nil {
 		*o = outputModel{run: l.token}
@@ -97,8 +98,8 @@ type outputReader struct {
 	got []byte
 }
 
-// follow lets the reader that n selects read live output from a node. The reader must get each byte exactly
-// once. An up-to-date replica must return the complete output until the packet's result expires.
+// follow makes one reader read live output from a node. The number n selects the reader. The reader must get each
+// byte exactly once. An up-to-date replica must return the complete output until the packet's result expires.
 func (w *world) follow(node int, n uint64) bool {
 	if len(w.readers) == 0 {
 		return false

@@ -185,7 +185,7 @@ func (p *producer) send(r *rand.Rand) bool {
 func (p *producer) newPacket(l *repoOutbox, r *rand.Rand) *sentPacket {
 	p.w.serial++
 	s := &sentPacket{serial: p.w.serial, repo: l.repo, group: p.group, producer: p.name, epoch: p.epoch, priority: repository.PriorityNormal}
-	if r.IntN(4) == 0 && (p.w.settings.Growing == 0 || s.serial%8 == 0) { // vary priorities less if leases should grow, which needs a single priority
+	if r.IntN(4) == 0 && (p.w.settings.Growing == 0 || s.serial%8 == 0) { // if leases should grow, vary less, because a lease has only one priority
 		s.priority = repository.Priority(r.IntN(repository.Priorities))
 	}
 	if most := p.w.settings.TTLMs; most > 0 && r.IntN(3) == 0 {

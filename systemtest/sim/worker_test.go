@@ -142,7 +142,7 @@ func (x *worker) pull(as string) bool {
 func (x *worker) onGrant(h *heldLease) {
 	for _, old := range x.held {
 		if old.group == h.group && old.repo == h.repo && old.token == h.token {
-			old.add(h.items) // a redelivery, or the lease has grown
+			old.add(h.items) // the lease was redelivered or has grown
 			return
 		}
 	}

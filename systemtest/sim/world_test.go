@@ -251,7 +251,7 @@ func (w *world) group(n, g int) *raftGroup {
 	return nil
 }
 
-// newestLeader returns the replica that leads a partition in the highest term, or nil.
+// newestLeader returns the replica that leads a partition, or nil if there is none. If several replicas claim to lead, the highest term wins.
 func (w *world) newestLeader(g int) (best *raftGroup) {
 	for i := 1; i <= w.settings.Nodes; i++ {
 		if x := w.group(i, g); x != nil && x.leader != nil && (best == nil || x.leaderTerm > best.leaderTerm) {

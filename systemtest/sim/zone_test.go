@@ -20,7 +20,7 @@ func (s settings) zoned() settings {
 	return s
 }
 
-// zoneOf returns a machine's zone, from 1, or 0 in a run without zones.
+// zoneOf returns the number of a machine's zone. Zones are numbered from 1. If the run has no zones, it returns 0.
 func (w *world) zoneOf(machine int) int {
 	if w.settings.Zones == 0 {
 		return 0
@@ -36,7 +36,7 @@ func zoneName(zone int) string {
 	return string(rune('a' + zone - 1))
 }
 
-// roundTrip returns the distance between two machines. Zones a and b are near each other, and the others are far.
+// roundTrip returns the round-trip time between two machines. Zones a and b are near each other, and the others are far.
 func (w *world) roundTrip(from, to int) time.Duration {
 	switch x, y := w.zoneOf(from), w.zoneOf(to); {
 	case x == y:
@@ -47,10 +47,10 @@ func (w *world) roundTrip(from, to int) time.Duration {
 	return time.Duration(w.settings.FarMs) * time.Millisecond
 }
 
-// arrival returns the earliest time at which a message that is sent now can be delivered.
+// arrival returns the earliest delivery time for a message that is sent now.
 func (w *world) arrival(from, to int) time.Duration { return w.now + w.roundTrip(from, to)/2 }
 
-// arrived counts the messages at the start of a queue that can be delivered now.
+// The arrived method returns how many messages at the start of a queue can be delivered now.
 func (w *world) arrived(q []raftMessage) (n int) {
 	for n < len(q) && q[n].arrival <= w.now {
 		n++
@@ -58,7 +58,7 @@ func (w *world) arrived(q []raftMessage) (n int) {
 	return n
 }
 
-// The kinds of zone fault, passed as argument c of opZoneFault.
+// These are the kinds of zone fault. opZoneFault takes one of them as its argument c.
 const (
 	zoneKilled = iota
 	zoneCutOff
@@ -92,7 +92,7 @@ func (w *world) zoneFault(zone, other, fault int, seed uint64) bool {
 	return true
 }
 
-// setZones asks meta to prefer and to drain zones. Each decimal digit is a zone.
+// setZones asks the meta raft group to set the preferred and the drained zones. In both arguments, each decimal digit is the number of one zone.
 func (l *process) setZones(preferred, drained int) bool {
 	names := func(digits int) (zones []string) {
 		for _, d := range strconv.Itoa(digits) {

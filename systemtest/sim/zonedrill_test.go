@@ -20,8 +20,8 @@ func TestZones(t *testing.T) {
 	}
 }
 
-// drill is a cluster in the zones a, b and c that prefers leaders in a, then in b. It has no random faults, so
-// tests can assert how much simulated time a step takes.
+// drill is a cluster that has the zones "a", "b" and "c". Its first choice for leaders is zone "a", and its
+// second choice is zone "b". It has no random faults, so tests can assert how much simulated time a step takes.
 type drill struct {
 	*world
 	t *testing.T
@@ -51,7 +51,7 @@ func (d drill) tryOp(o op) error {
 	return err
 }
 
-// round lets 50 ms pass. The clients work in every tenth round.
+// round runs the cluster for 50 ms of simulated time. The clients act only in every tenth round.
 func (d drill) round() {
 	d.t.Helper()
 	if n := int(d.now / (50 * time.Millisecond)); n%10 == 0 {
@@ -61,7 +61,7 @@ func (d drill) round() {
 	}
 }
 
-// pass lets the given time pass, and returns the number of new leaders.
+// The pass method runs the cluster for the given time, and returns how many new leaders were elected meanwhile.
 func (d drill) pass(span time.Duration) (leaders int) {
 	d.t.Helper()
 	count := func() (n int) {

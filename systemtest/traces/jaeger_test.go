@@ -36,14 +36,14 @@ const patience, pause = 3 * time.Minute, 200 * time.Millisecond
 
 func freeAddr() string { return testkit.Must(freeport.Addr()) }
 
-// command returns a command without the user's variables, so that it finds no other node or collector.
+// command returns a command that does not inherit the user's environment variables, so that it cannot connect to the user's own node or collector.
 func command(t *testing.T, env []string, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Env = append(env, "HOME="+t.TempDir())
 	return cmd
 }
 
-// background runs a server until the test ends.
+// background starts a server process, which runs until the test ends.
 func background(t *testing.T, cmd *exec.Cmd) {
 	var log testkit.Buffer
 	cmd.Stdout, cmd.Stderr = &log, &log
@@ -77,7 +77,7 @@ func startJaeger(t *testing.T) (overHTTP, overGRPC, query string) {
 
 type node struct{ name, grpc, http string }
 
-// startNodes starts three nodes with one partition, and returns its followers.
+// startNodes starts a cluster that has three nodes and one partition. It returns the nodes that do not lead the partition.
 func startNodes(t *testing.T, collector string) (followers []node) {
 	var nodes []node
 	gossip := []string{freeAddr(), freeAddr(), freeAddr()}
@@ -106,7 +106,7 @@ func startNodes(t *testing.T, collector string) (followers []node) {
 	return followers
 }
 
-// review runs a worker that fails its first attempt. The second attempt publishes a next packet, which the worker also processes.
+// The review function starts a worker that fails its first attempt. The second attempt publishes a next packet, which the worker also processes.
 func review(t *testing.T, addr, collector string) {
 	exporter := testkit.Must(otlptracehttp.New(t.Context(), otlptracehttp.WithEndpointURL(collector+"/v1/traces")))
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(resource.NewSchemaless(attribute.String("service.name", "go-worker"))))

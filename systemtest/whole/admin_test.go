@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// createGroups creates one group for each order policy, and stepsGroup.
+// createGroups creates one group for each order policy. It also creates stepsGroup.
 func (u *randomUser) createGroups() {
 	w := u.newJSONClient(u.random)
 	for _, policy := range []string{"skip", "block", "park"} {

@@ -31,15 +31,15 @@ func (p *sentPacket) matches(d *client.Delivery, decoded []byte) bool {
 		(p.send.PacketID == "" || d.PacketID == p.send.PacketID) && (len(p.send.Metadata) == 0 || maps.Equal(d.Metadata, p.send.Metadata))
 }
 
-// hashOf hashes its arguments. It replaces a random number where every attempt at a packet must make the same choice.
+// hashOf hashes its arguments. Tests use the hash instead of a random number when every attempt at a packet must make the same choice.
 func hashOf(parts ...string) uint32 {
 	h := fnv.New32a()
 	h.Write([]byte(strings.Join(parts, "")))
 	return h.Sum32()
 }
 
-// draw returns a pseudo-random number that is fixed for a purpose, a group and a packet. It is normally below n.
-// Packets that are sent in bulk use a wider range, so that their handlers rarely draw a slow behaviour.
+// draw returns a pseudo-random number, which is always the same for the same purpose, group and packet. The number is normally
+// below n. For packets that are sent in bulk the range is wider, so that their handlers rarely choose a slow behaviour.
 func (p *sentPacket) draw(n uint32, purpose, group string) uint32 {
 	if p.bulk {
 		n *= 20

@@ -18,13 +18,14 @@ import (
 // controlModel can predict each answer from the rules in docs/guides/control.md.
 
 const (
-	// fillerRepos is the number of repositories that only make a walk slow. They sort before the tested repository, in the same partition.
+	// fillerRepos is the number of extra repositories whose only purpose is to slow down a walk. They are in the same
+	// partition as the tested repository, and sort before it.
 	fillerRepos = 3000
 	// episodeTime limits the duration of an episode. It is also the lease duration, so that no lease expires during an episode.
 	episodeTime = 3 * time.Minute
 )
 
-// controlLoop runs episodes, each with a new group and a new repository.
+// controlLoop runs one episode after another. Each episode uses a new group and a new repository.
 func (u *randomUser) controlLoop(rng *rand.Rand, a account) {
 	w := u.newJSONClient(rng).as(a)
 	defer w.deleteNamespace()
@@ -72,7 +73,7 @@ type episode struct {
 	controlModel
 	script
 	lease     jsonDelivery
-	mark      string // the mark from the last count, until a purge uses it
+	mark      string // the mark that the last count has returned; it is kept until a purge uses it
 	countedAt time.Time
 }
 
@@ -82,7 +83,7 @@ func (e *episode) run() {
 	e.deleteGroups()
 	e.do("POST", "/v1/groups", settings, &struct{}{})
 	operations := []func(){e.send, e.send, e.work, e.work, e.work, e.redrive, e.control}
-	for range e.w.rng.IntN(4) { // random additions give each episode a different mix of operations
+	for range e.w.rng.IntN(4) { // add random extra operations, so that each episode has a different mix
 		operations = append(operations, pick(e.w.rng, e.work, e.redrive, e.control, e.other, e.other))
 	}
 	for n := pick(e.w.rng, 15, 15, 60); n > 0 && !e.ended; n-- {
@@ -180,7 +181,7 @@ func (e *episode) redrive() {
 	e.endDeadLetters(action == "redrive", time.Now())
 }
 
-// control seeks, counts or purges. It does not wait afterwards, so that the next operations run while the walk is in progress.
+// The control method sends a seek, a count or a purge request. It does not wait afterwards, so that the next operations run while the walk is in progress.
 func (e *episode) control() {
 	now, head := e.separate(), e.head
 	if to := pick(e.w.rng, now, pick(e.w.rng, e.times...)); chance(e.w.rng, 2) {
@@ -211,7 +212,7 @@ func (e *episode) purge(now time.Time) {
 	e.skipBefore(e.countedAt.Add(time.Nanosecond), "purged")
 }
 
-// other picks a random packet, and cancels it, resends it or requests its result.
+// The method "other" picks a random packet. It then cancels the packet, resends it or requests its result.
 func (e *episode) other() {
 	if len(e.packets) == 0 {
 		return

@@ -13,12 +13,12 @@ type controlModel struct {
 	policy  string
 	packets []*controlledPacket
 	head    uint64
-	// waiting and dead are sorted by sequence.
+	// Both lists are sorted by sequence.
 	waiting, dead   []queuedPacket
 	leased, blocked bool // whether the first waiting packet is leased, and whether it blocks the lane
 }
 
-// controlledPacket is a packet as it was sent, with its latest outcome.
+// controlledPacket holds a sent packet and the packet's latest outcome.
 type controlledPacket struct {
 	id         string
 	seq        uint64
@@ -30,12 +30,12 @@ type controlledPacket struct {
 	push       // used only by pushLane
 }
 
-// mayName reports whether an answer names an acceptable cause. If a packet was lost in two ways, either cause is acceptable.
+// mayName reports whether an answer gives an acceptable cause for the packet's removal. If two operations have removed the packet, either is acceptable.
 func (p *controlledPacket) mayName(got, want string) bool {
 	return got == want || want == "discarded" && got != "" && got == p.markedBy
 }
 
-// queuedPacket is a packet with its original sequence, or with the new sequence from a redrive.
+// queuedPacket is a packet in a lane. It has its original sequence, unless a redrive has given it a new sequence.
 type queuedPacket struct {
 	*controlledPacket
 	seq        uint64
@@ -107,8 +107,8 @@ func (m *controlModel) endDeadLetters(redrive bool, now time.Time) {
 	m.dead = nil
 }
 
-// skipBefore removes the packets that arrived before the given time. A packet that was redriven in place after that
-// time stays, and moves to the end of the lane if other packets are removed.
+// skipBefore removes the packets that arrived before the given time. If a packet was redriven in
+// place after that time, it is kept. It moves to the end of the lane if other packets are removed.
 func (m *controlModel) skipBefore(at time.Time, cause string) {
 	n := 0
 	for n < len(m.waiting) && m.waiting[n].arrivedAt.Before(at) {
@@ -140,7 +140,7 @@ func (m *controlModel) seek(to time.Time) {
 	slices.SortFunc(m.waiting, bySeq)
 }
 
-// cancel cancels p if possible. It also returns true if p was already cancelled.
+// cancel cancels p if possible. It returns true if p is now cancelled, even if an earlier call has cancelled it.
 func (m *controlModel) cancel(p *controlledPacket) bool {
 	is := func(q queuedPacket) bool { return q.controlledPacket == p }
 	if len(m.waiting) > 0 && is(m.waiting[0]) {
@@ -163,7 +163,7 @@ func (m *controlModel) waits(p *controlledPacket) bool {
 	return false
 }
 
-// outcome returns the answer to a request for a packet's result.
+// outcome returns the answer that the node must give when it is asked for the packet's result.
 func (m *controlModel) outcome(p *controlledPacket) (state, reason, result string) {
 	switch {
 	case m.waits(p):

@@ -2,7 +2,7 @@
 // bubble: the network and the disks are in memory, and time advances as soon as all goroutines are
 // blocked.
 //
-// Start with runRandomUser in user_test.go, which uses all features at random while faults occur.
-// ledger_test.go checks the promises among many clients, and control_test.go and push_test.go those
-// for a user who acts alone. machine_test.go runs the nodes, and network_test.go connects them.
+// Start with runRandomUser in user_test.go, which uses all features at random while faults occur. ledger_test.go
+// checks the guarantees while many clients act concurrently. control_test.go and push_test.go check the
+// guarantees for a user who acts alone. machine_test.go runs the nodes, and network_test.go connects them.
 package whole

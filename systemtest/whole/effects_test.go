@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// seedsForAllEffects is the minimum number of seeds for which a run must see every effect.
+// If a test run has at least seedsForAllEffects seeds, every listed effect must occur in it.
 const seedsForAllEffects = 20
 
 // effects lists the events that must occur during the random runs. Otherwise the checks for these events would pass without testing anything.
@@ -22,7 +22,7 @@ var effects = []string{
 	"erased from the disks",
 }
 
-// tally counts the effects of all seeds.
+// tally counts how often each effect has occurred, summed over all seeds.
 type tally struct {
 	mu     sync.Mutex
 	counts map[string]int
@@ -38,7 +38,7 @@ func (c *tally) countIf(happened bool, effect string) {
 	}
 }
 
-// report prints the counts to standard output. It avoids t.Log, because that needs -v, which also shows the logs of all nodes.
+// report prints the counts to standard output. t.Log would need the flag -v, and that flag also shows the logs of all nodes.
 func (c *tally) report(t *testing.T) {
 	for _, effect := range effects {
 		if *heavy {

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// erasable is a packet whose content is a secret. Its metadata, output, result and errors repeat the secret.
+// erasable is a packet whose content is a secret. Its metadata, output, result and errors also contain the secret.
 type erasable struct {
 	packetKey
 	send client.Packet
@@ -26,7 +26,8 @@ func newSecret(rng *rand.Rand) string {
 	return string(b)
 }
 
-// erase erases the leased packet or a packet of any episode, and checks that no disk still contains its secret. It ends the episode.
+// erase erases the leased packet if that packet is erasable, and otherwise a random packet from any episode. It checks
+// that no disk still contains the packet's secret, and then ends the episode.
 func (e *pushEpisode) erase() {
 	if e.ended || len(e.erasable) == 0 {
 		return
@@ -64,7 +65,7 @@ func (e *pushEpisode) erase() {
 	e.count(before != nil, "erased from the disks")
 }
 
-// filesWith returns the files of all nodes that contain a text.
+// filesWith searches the disks of all nodes, and returns the files that contain the given text.
 func (c *cluster) filesWith(text []byte) (found []string) {
 	for _, m := range c.machines {
 		for paths := []string{m.dir}; len(paths) > 0; paths = paths[1:] {

@@ -63,7 +63,7 @@ func (u *randomUser) finish() {
 	u.checkZero("without clients", zeroWhenAlone)
 }
 
-// finished redrives all dead letters. It reports whether there were none and no packet waits.
+// The finished method redrives all dead letters. It returns true if there were no dead letters and no packet is waiting.
 func (u *randomUser) finished(c *client.Client) bool {
 	all := u.idle(c) // check this first, because a waiting packet can still expire and become a dead letter
 	for _, g := range u.groups {

@@ -28,7 +28,7 @@ func (u *randomUser) newJSONClient(rng *rand.Rand) *jsonClient {
 	return &jsonClient{u, rng, u.cluster.secrets.httpClient(u.cluster.net), u.team}
 }
 
-// as returns a client that acts for another account.
+// The method "as" returns a client that uses the given account.
 func (w *jsonClient) as(a account) *jsonClient { return &jsonClient{w.u, w.rng, w.http, a} }
 
 // jsonError is the error object of a failed request.
@@ -157,7 +157,7 @@ func (w *jsonClient) post(p *sentPacket, content []byte, differs bool) {
 	}
 }
 
-// headersOf returns the headers with which a packet is sent as raw content.
+// headersOf returns the HTTP headers that carry a packet's fields when the request's body is the raw content.
 func headersOf(s *client.Packet) http.Header {
 	h := http.Header{"Waystation-Priority": {s.Priority.String()}, "Content-Type": {"text/plain"}}
 	for name, value := range map[string]any{
@@ -174,7 +174,7 @@ func headersOf(s *client.Packet) http.Header {
 	return h
 }
 
-// lowerCased returns metadata as it is stored after it was sent in headers.
+// lowerCased converts the metadata names to lower case, as the node does when they are sent in HTTP headers.
 func lowerCased(metadata map[string]string) map[string]string {
 	out := map[string]string{}
 	for name, value := range metadata {

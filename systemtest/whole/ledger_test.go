@@ -35,7 +35,7 @@ type sentPacket struct {
 	acceptedAt  time.Time   // an upper bound
 	parent      *sentPacket // the packet whose settlement published this packet, or nil
 	bulk        bool
-	cancelled   bool // a cancel in all groups was requested
+	cancelled   bool // the test has asked to cancel the packet in all groups
 }
 
 // repo returns the name under which the packet is stored.
@@ -86,7 +86,7 @@ func (a *ledger) recordReceipt(p *sentPacket, r client.Receipt) {
 	a.recordSequence(p, r.Sequence)
 }
 
-// recordSequence is like recordReceipt for a caller that holds a.mu.
+// recordSequence is like recordReceipt, but the caller must hold a.mu.
 func (a *ledger) recordSequence(p *sentPacket, sequence uint64) {
 	at := packetKey{p.repo(), sequence}
 	switch other := a.bySequence[at]; {
@@ -166,7 +166,7 @@ type groupLedger struct {
 	discards       []client.DeadLetterQuery
 }
 
-// groupHistory records the settings that a group has ever had.
+// groupHistory records which settings a group has had at any time during the run.
 type groupHistory struct {
 	everParked   bool
 	everHadTTL   bool
@@ -188,7 +188,7 @@ type deliveryKey struct {
 type packetState struct {
 	calls        []*handlerCall
 	outcome      client.ResultState // the state that the relay reports at the end of the run
-	cancelled    bool               // a cancel in this group was requested
+	cancelled    bool               // the test has asked to cancel the packet in this group
 	done         bool               // a handler reported done
 	settled      *handlerCall       // the call whose done the relay accepted
 	failed       bool               // a handler reported retry
@@ -207,7 +207,7 @@ type handlerCall struct {
 	leasedFrom   time.Time       // the earliest possible time of the grant; not valid for a redelivered lease
 	redelivered  bool
 	begun, ended time.Time
-	answered     time.Time // when the relay accepted the settlement; zero if it did not
+	answered     time.Time // when the relay accepted the settlement; zero if the settlement was not accepted
 	leaseLost    bool      // the lease was lost before the handler began its output
 	hold         time.Duration
 	steps        []*sentPacket
@@ -232,8 +232,8 @@ func (g *groupLedger) stateOf(p *sentPacket) *packetState {
 	return w
 }
 
-// begin records the start of a handler call, and checks the delivery against the promises. lease is
-// the length that the worker asked for, or 0.
+// begin records the start of a handler call, and checks that the delivery violates no guarantee. The
+// lease argument is the lease duration that the worker has requested, or 0 if it requested none.
 func (g *groupLedger) begin(ctx context.Context, worker string, lease time.Duration, d *client.Delivery) (r *handlerCall) {
 	content, err := d.Decoded()
 	var other *handlerCall

@@ -23,7 +23,7 @@ type limits struct {
 const (
 	// spreadTime is how long the other partitions may take to learn of a hold or a lowered limit.
 	spreadTime = time.Second
-	// hugeCost is above every budget.
+	// hugeCost is a packet cost that exceeds every budget in these tests.
 	hugeCost = 1000
 )
 
@@ -61,7 +61,7 @@ func (w *jsonClient) resume(g *groupLedger) {
 	w.request("POST", "/v1/groups/"+g.name, map[string]any{"paused": false}, &struct{}{})
 }
 
-// realCost is the cost that workers report for a packet. It is at most the estimate.
+// realCost returns the cost that workers report for a packet. It never exceeds the sender's estimate.
 func (p *sentPacket) realCost() uint32 { return max(p.send.Cost>>(hashOf("cost", p.key)%2), 1) }
 
 // checkLimits checks the group's limits in every time window that starts at a grant. The caller holds g.mu.
@@ -126,7 +126,7 @@ func (u *randomUser) checkHolds(g *groupLedger) {
 	}
 }
 
-// checkNotBlockedByCost checks that the repository is not blocked by a packet that costs more than the group's budget.
+// checkNotBlockedByCost checks that a packet does not block its repository merely because it costs more than the group's budget.
 func (u *randomUser) checkNotBlockedByCost(c *client.Client, repo string) {
 	u.checkError("ask for "+repo, u.withTimeout("ask for "+repo, func(ctx context.Context) error {
 		info, err := c.Repository(ctx, repo)

@@ -64,7 +64,7 @@ func newCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, se
 	return newSecuredCluster(t, nodes, rng, logger, seed, &secrets{})
 }
 
-// newSecuredCluster is newCluster with keys and TLS.
+// newSecuredCluster is like newCluster, but the cluster uses keys and TLS.
 func newSecuredCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, seed config.Seed, s *secrets) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork(), secrets: s}
@@ -135,7 +135,8 @@ func (m *machine) config() config.Config {
 	return c
 }
 
-// processMemory is the memory limit for all nodes and their in-memory disks. With a single node's limit, the garbage collector would run constantly.
+// processMemory is the memory limit for all nodes and their in-memory disks. If the process used the limit of a single
+// node, the garbage collector would run constantly.
 const processMemory = 1536 << 20
 
 // start starts a node on the machine's disk.

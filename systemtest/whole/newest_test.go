@@ -32,7 +32,7 @@ func (n newest) settings() map[string]any {
 	return map[string]any{"newest_by": n.by, "debounce": n.debounce.String(), "debounce_max": n.debounceMax.String(), "stop_superseded": n.stop}
 }
 
-// valueOf returns the value by which a packet is compared, or "".
+// valueOf returns the packet's NewestBy value, or "" if the packet has none.
 func (n newest) valueOf(p *client.Packet) string {
 	switch n.by {
 	case "kind":
@@ -56,21 +56,22 @@ func (w *jsonClient) setNewest(g *groupLedger, n newest) {
 	w.request("POST", "/v1/groups/"+g.name, n.settings(), &struct{}{})
 }
 
-// maySupersede reports whether the successor may replace p. It must be a newer push with the same NewestBy value, or
-// descend from such a push. The caller holds g.mu.
+// maySupersede reports whether the successor may replace p. The successor must be a newer push with
+// the same NewestBy value, or descend from such a push. The caller holds g.mu.
 func (g *groupLedger) maySupersede(successor, p *sentPacket) bool {
 	return successor != nil && successor.root().sequence > p.root().sequence && slices.ContainsFunc(g.settings.newest, func(n newest) bool {
 		return n.valueOf(&p.send) != "" && n.valueOf(&p.send) == n.valueOf(&successor.send)
 	})
 }
 
-// maybeRevoked reports whether a successor or a cancel can have ended a call's lease. Its worker may not know that yet.
+// maybeRevoked reports whether a handler call's lease may have been revoked, because a packet was superseded or
+// cancelled. The worker may not know of the revocation yet.
 func (g *groupLedger) maybeRevoked(r *handlerCall) bool {
 	cancels := g.cancels[r.d.RepoID]
 	return g.stopping.overlaps(r.leasedFrom, time.Now()) || cancels != nil && cancels.overlaps(r.leasedFrom, time.Now())
 }
 
-// cancel cancels a random packet, in one group or in all.
+// cancel cancels a random packet, in one group or in all groups.
 func (u *randomUser) cancel(rng *rand.Rand, c *client.Client, g *groupLedger) {
 	repo := pick(rng, u.repos...)
 	sequence := u.ledger.randomSequence(rng, repo)

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/enum"
 )
 
-// Next packets have no ids here, because deduplication would hide a repeated publish. Their content names the lease
-// instead. A packet that is published twice then has two sequences, which the ledger reports.
+// The packets that settlements publish have no ids in these tests, because deduplication would hide it if one was published twice.
+// Instead, their content identifies the lease. A packet that is published twice then has two sequences, and the ledger reports an error.
 
 const (
 	stepKind = "deploy"
@@ -18,7 +18,7 @@ const (
 	stepsGroup = "g-steps"
 )
 
-// root returns the sent packet from which p descends.
+// root follows the chain of p's parents, and returns the packet that a sender has published.
 func (p *sentPacket) root() *sentPacket {
 	for p.parent != nil {
 		p = p.parent
@@ -33,7 +33,7 @@ func (p *sentPacket) depth() uint32 {
 	return p.parent.depth() + 1
 }
 
-// nextSteps returns the packets that a call's settlement publishes. Most calls have none.
+// nextSteps returns the packets that the settlement of a handler call publishes. For most calls it returns no packets.
 func (g *groupLedger) nextSteps(r *handlerCall) (next []client.Packet) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -54,8 +54,8 @@ func (g *groupLedger) nextSteps(r *handlerCall) (next []client.Packet) {
 	return next
 }
 
-// checkSteps checks the packets that settlements have published. For a done packet, exactly one settlement must
-// have published all its next packets. For any other packet, no next packet may exist. The caller holds g.mu.
+// checkSteps checks the packets that settlements have published. If a packet is done, exactly one settlement must have
+// published all its next packets. If a packet is not done, none of its next packets may exist. The caller holds g.mu.
 func (u *randomUser) checkSteps(g *groupLedger) {
 	published := map[*sentPacket]int{}
 	for _, r := range g.calls {

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// outputFlushTime is how long the Go client's settlement waits for the output.
+// outputFlushTime is how long the Go client delays a settlement while the packet's live output is not yet stored.
 const outputFlushTime = 10 * time.Second
 
 // outputFor returns the live output that a handler call writes, or nil. Each line is unique and contains the lease token.
@@ -65,7 +65,7 @@ func (w *jsonClient) writeOutput(ctx context.Context, g *groupLedger, r *handler
 	return true
 }
 
-// reading records the output that one reader has received for a packet.
+// A reading holds the live output that one reader has received for a packet.
 type reading struct {
 	packet   *sentPacket
 	attempts [][]byte
@@ -169,8 +169,8 @@ func (w *jsonClient) readEvents(resp *http.Response, x *reading, headers http.He
 	return nil
 }
 
-// checkReading checks that a reader received the attempts in order, and each byte once. The output of the
-// attempt that finished the packet must be complete. The caller holds g.mu.
+// checkReading checks that a reader received the attempts in order, and that it received each byte exactly
+// once. The output of the attempt that finished the packet must be complete. The caller holds g.mu.
 func (u *randomUser) checkReading(g *groupLedger, x *reading) {
 	w := g.stateOf(x.packet)
 	var last []byte

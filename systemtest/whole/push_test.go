@@ -23,7 +23,8 @@ import (
 const (
 	pushDedupWindow = time.Minute
 	pushResultTTL   = 20 * time.Second
-	// questions is the repository name for the unordered packets of all episodes. Sharing it tests the reuse of forgotten repository names.
+	// questions is the repository name under which all episodes send their unordered packets. They share the name to
+	// test that a forgotten repository can be used again.
 	questions = "questions"
 )
 
@@ -50,7 +51,7 @@ type pushEpisode struct {
 	held, resumed bool
 }
 
-// pushLoop runs episodes, each with a new group and a new repository.
+// pushLoop runs one episode after another. Each episode uses a new group and a new repository.
 func (u *randomUser) pushLoop(rng *rand.Rand, a account) {
 	w := u.newJSONClient(rng).as(a)
 	defer w.deleteNamespace()
@@ -78,7 +79,7 @@ func (e *pushEpisode) run() {
 	rng := e.w.rng
 	e.createGroup()
 	operations := []func(){e.push, e.push, e.push, e.push, e.work, e.work, e.work, e.work, e.redrive}
-	for range 1 + rng.IntN(5) { // random additions give each episode a different mix of operations
+	for range 1 + rng.IntN(5) { // add random extra operations, so that each episode has a different mix
 		operations = append(operations, pick(rng, e.work, e.workOnce, e.ask, e.ask, e.copy, e.cancel, e.control, e.change, func() { e.w.u.pause(rng, 5*time.Second) }))
 	}
 	for n := pick(rng, 20, 50); n > 0 && !e.ended; n-- {
@@ -137,7 +138,7 @@ func (e *pushEpisode) newPacket(branch string) client.Packet {
 	}
 }
 
-// byContent makes a packet use IDByContent, with one of a few fixed contents so that duplicates occur.
+// byContent sets IDByContent on a packet. It picks the content from a few fixed values, so that duplicates occur.
 func (e *pushEpisode) byContent(s *client.Packet) {
 	s.PacketID, s.IDByContent, s.Content, s.Metadata = "", true, []byte(pick(e.w.rng, "A", "B")), map[string]string{"branch": "main"}
 }
@@ -176,7 +177,7 @@ func (e *pushEpisode) copy() {
 	e.count(e.copies > 1, "copy under a known id")
 }
 
-// publish sends a packet with the Go client, or in HTTP headers.
+// publish sends a packet, either with the Go client or as an HTTP request that has the packet's fields in its headers.
 func (e *pushEpisode) publish(s *client.Packet) (r client.Receipt) {
 	if s.Origin+s.Root == "" && chance(e.w.rng, 2) {
 		var got struct {
@@ -209,7 +210,7 @@ func (e *pushEpisode) call(f func(context.Context) error) {
 	}
 }
 
-// send publishes a packet, and checks whether it is a duplicate. A zero age means a new push.
+// send publishes a packet, and checks whether it is a duplicate. For a new push, the caller passes the zero value of age.
 func (e *pushEpisode) send(s client.Packet, a age) {
 	forgotten := s.Unordered && !s.IDByContent && e.isForgotten(wire.UnorderedRepo(s.RepoID, s.PacketID))
 	from := time.Now()
@@ -243,7 +244,7 @@ func (e *pushEpisode) send(s client.Packet, a age) {
 	e.supersede()
 }
 
-// isForgotten reports whether the node no longer knows a repository that once had a packet.
+// isForgotten reports whether the node has forgotten a repository. It returns false if the repository has never had a packet.
 func (e *pushEpisode) isForgotten(repo string) bool {
 	for key := range e.keys {
 		if key.repo == repo {
@@ -305,7 +306,7 @@ func (e *pushEpisode) setNewest(n newest) {
 	e.supersede()
 }
 
-// cancel cancels a waiting packet, in this group or in all.
+// cancel cancels a waiting packet, in this group or in all groups.
 func (e *pushEpisode) cancel() {
 	l := pick(e.w.rng, e.lanes[0], pick(e.w.rng, e.lanes...))
 	if len(l.waiting) == 0 {
@@ -321,7 +322,7 @@ func (e *pushEpisode) cancel() {
 	e.supersede()
 }
 
-// control runs a random seek or purge on the group.
+// The control method applies a random seek or purge to the group.
 func (e *pushEpisode) control() {
 	now, purges := e.separate(), chance(e.w.rng, 5)
 	to := pick(e.w.rng, e.times...)

@@ -20,7 +20,7 @@ type push struct {
 	age       age
 	successor *controlledPacket
 	doneAt    time.Time
-	// returned is set once a seek or a redrive may have requeued the packet. The packet can then have several outcomes at once.
+	// This flag is set once a seek or a redrive may have requeued the packet. The packet can then have several outcomes at once.
 	returned bool
 }
 
@@ -30,7 +30,7 @@ type age struct {
 	seq    uint64
 }
 
-// isNewer reports whether p is certainly a newer push than q. A directly sent packet is newer than all packets with a lower sequence.
+// isNewer reports whether p is certainly a newer push than q. If a sender has published p directly, p is newer than all packets that have a lower sequence.
 func (p *controlledPacket) isNewer(q *controlledPacket) bool {
 	return p.seq > q.seq && p.age == age{seq: p.seq} || p.age.source == q.age.source && p.age.seq > q.age.seq
 }
@@ -58,7 +58,7 @@ func (l *pushLane) successors(q queuedPacket, n newest) (list []*controlledPacke
 	return list
 }
 
-// supersede removes the outdated packets, and returns each with its possible successors.
+// supersede removes the outdated packets. It returns a map from each removed packet to the packets that may have superseded it.
 func (l *pushLane) supersede(n newest) map[*controlledPacket][]*controlledPacket {
 	gone := map[*controlledPacket][]*controlledPacket{}
 	var stay []queuedPacket
@@ -76,7 +76,7 @@ func (l *pushLane) supersede(n newest) map[*controlledPacket][]*controlledPacket
 	return gone
 }
 
-// replaced returns how many packets p has superseded, directly or indirectly, and the oldest of them (p if there are none).
+// The replaced method returns how many packets p has superseded, directly or indirectly. It also returns the oldest of these packets, or p if there are none.
 func (l *pushLane) replaced(p *controlledPacket) (n uint64, oldest *controlledPacket) {
 	oldest = p
 	for _, q := range l.packets {
@@ -90,7 +90,8 @@ func (l *pushLane) replaced(p *controlledPacket) (n uint64, oldest *controlledPa
 	return n, oldest
 }
 
-// fail models a failed last attempt at the first waiting packet. It returns false if the packet is outdated, and so does not become a dead letter.
+// The fail method updates the model after the first waiting packet has failed its last attempt. It returns false if the
+// packet is outdated, because such a packet does not become a dead letter.
 func (l *pushLane) fail(n newest) bool {
 	head, policy := l.waiting[0], l.policy
 	if l.leased = false; l.successors(head, n) != nil {
@@ -108,7 +109,8 @@ func (l *pushLane) fail(n newest) bool {
 	return true
 }
 
-// reuse reports whether resending p's content in the given period may be a duplicate, and whether it must be.
+// reuse predicts what happens if p's content is sent again in the given period. It reports whether the node may treat
+// the new packet as a duplicate, and whether the node must do so.
 func (l *pushLane) reuse(p *controlledPacket, n newest, from, to time.Time) (may, must bool) {
 	later := l.packets[slices.Index(l.packets, p)+1:]
 	followed := !p.send.Unordered && n.valueOf(&p.send) != "" && slices.ContainsFunc(later, func(q *controlledPacket) bool {
@@ -116,7 +118,8 @@ func (l *pushLane) reuse(p *controlledPacket, n newest, from, to time.Time) (may
 	})
 	waits := slices.ContainsFunc(l.waiting, func(q queuedPacket) bool { return q.controlledPacket == p })
 	may = !followed && (waits || p.result != "" && from.Sub(p.doneAt) <= pushResultTTL)
-	// A duplicate is certain only if no packet follows p, because after a change to the group any later packet may prevent the reuse.
+	// The new packet is certainly a duplicate only if no packet follows p. After the group's settings have changed, any
+	// later packet may prevent the deduplication.
 	alone := n.valueOf(&p.send) == "" || l.head == p.seq
 	return may, may && alone && !p.returned && (waits || to.Sub(p.acceptedAt) < pushResultTTL-logTimeUnit)
 }

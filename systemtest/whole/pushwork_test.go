@@ -43,8 +43,8 @@ func (e *pushEpisode) work() {
 	}
 }
 
-// makeRoom tests whether a hold or a limit stops the group, and then ends the hold or raises the limit a little. It
-// reports whether a packet must be delivered now.
+// makeRoom checks whether the group is stopped by a hold or a limit. If so, it ends the hold or
+// raises the limit a little. It reports whether a packet must be delivered now.
 func (e *pushEpisode) makeRoom() bool {
 	cost := e.highestCost()
 	if !e.held && !e.rate.lacks(1) && !e.budget.lacks(cost) || cost == 0 {
@@ -54,7 +54,7 @@ func (e *pushEpisode) makeRoom() bool {
 		e.w.u.awaitCalm()
 	}
 	if e.pull(300 * time.Millisecond); e.lease != nil {
-		return false // a cheaper packet was delivered
+		return false // the pull has returned a cheaper packet, which still fitted into the budget
 	}
 	e.count(e.held, "stopped by a hold")
 	e.count(!e.held, "stopped by a limit")
@@ -81,7 +81,7 @@ func (e *pushEpisode) pull(wait time.Duration) {
 	}
 }
 
-// take checks a delivery against the model, and counts it against the model's limits.
+// The take method compares a delivery with the model, and counts the delivery against the model's limits.
 func (e *pushEpisode) take(d *client.Delivery) {
 	l, cost := e.lane(d.RepoID), max(int(d.Cost), 1)
 	q := l.next()
@@ -173,7 +173,7 @@ func (e *pushEpisode) done(l *pushLane) {
 	l.settleHead("done", "result")
 }
 
-// workOnce processes one packet, like `work --max 1`. Further packets that the worker leases but does not start must not count against any limit.
+// workOnce processes one packet, like `work --max 1`. If the worker leases further packets without starting them, they must not count against any limit.
 func (e *pushEpisode) workOnce() {
 	from := time.Now()
 	if e.lease != nil || !e.w.u.calm(from, from) || !e.makeRoom() {
@@ -213,7 +213,8 @@ func (e *pushEpisode) workOff() {
 	e.pull(e.newest.debounce + 100*time.Millisecond)
 }
 
-// pushSteadily pushes to one branch at intervals shorter than the debounce time, while a worker waits. It also pushes once to each of some other branches.
+// pushSteadily pushes to one branch at intervals shorter than the debounce time, while a worker waits. Before each of
+// these pushes, it also pushes to a new branch.
 func (e *pushEpisode) pushSteadily() {
 	n := newest{by: byBranch, debounce: 2 * time.Second, debounceMax: 4 * time.Second, stop: e.newest.stop}
 	e.setNewest(n)

@@ -40,13 +40,13 @@ func (u *randomUser) checkZero(when string, gauges []string) {
 	}
 }
 
-// isZero reports whether the gauge has series, and all of them are zero.
+// isZero reports whether the gauge has at least one time series, and all its series have the value zero.
 func isZero(metrics, gauge string) bool {
 	lines := series(metrics, gauge)
 	return len(lines) > 0 && !slices.ContainsFunc(lines, func(line string) bool { return !strings.HasSuffix(line, " 0") })
 }
 
-// series returns the lines of a metric.
+// series returns the lines of the metrics text that belong to the named metric.
 func series(metrics, name string) (lines []string) {
 	for line := range strings.SplitSeq(metrics, "\n") {
 		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
@@ -58,7 +58,7 @@ func series(metrics, name string) (lines []string) {
 
 // metrics returns the node's answer to GET /metrics, or "" if there is none.
 func (m *machine) metrics() string {
-	req, _ := http.NewRequest(http.MethodGet, m.url("/metrics"), nil) // the URL is valid
+	req, _ := http.NewRequest(http.MethodGet, m.url("/metrics"), nil) // cannot fail, because the URL is valid
 	m.secrets.root.sign(req)
 	r, err := m.secrets.httpClient(m.net).Do(req)
 	if err != nil {

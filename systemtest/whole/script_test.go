@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// script is a series of requests by a user who is alone in a namespace, and so knows what each answer must be.
+// script is a series of requests from one user. No other user acts in the namespace, so the test can predict each answer.
 type script struct {
 	w           *jsonClient
 	group, repo string
-	broken      map[string]bool // the promises that earlier episodes have found broken
+	broken      map[string]bool // the checks that have already failed in earlier episodes
 	times       []time.Time     // points in time between the operations, used as targets for seeks
 	history     []string
 	end         time.Time
@@ -36,7 +36,7 @@ func (e *script) deleteGroups() {
 	}
 }
 
-// do sends one request, and returns its status. It ends the episode if there is no answer, and returns 0.
+// The do method sends one request, and returns the response's status. If there is no answer, it ends the episode and returns 0.
 func (e *script) do(method, path string, body, out any, statuses ...int) int {
 	var b []byte
 	if body != nil {
@@ -68,8 +68,8 @@ func (e *script) note(format string, args ...any) {
 	e.history = append(e.history, fmt.Sprintf(format, args...))
 }
 
-// require ends the episode if ok is false. It reports each kind of failure only once, with the episode's
-// operations. The run continues, so that a frequent failure does not hide a rare failure.
+// require ends the episode if ok is false. It reports each kind of failure only once, and the report lists
+// the episode's operations. The run continues, so that a frequent failure does not hide a rare failure.
 func (e *script) require(ok bool, format string, args ...any) {
 	if !ok && !e.ended && !e.broken[format] {
 		e.broken[format] = true
@@ -78,7 +78,7 @@ func (e *script) require(ok bool, format string, args ...any) {
 	e.ended = e.ended || !ok
 }
 
-// separate returns a time after all earlier operations and before all later ones.
+// The separate method returns a time that lies strictly between all earlier operations and all later operations.
 func (e *script) separate() time.Time {
 	sleep(5 * time.Millisecond)
 	e.times = append(e.times, time.Now())

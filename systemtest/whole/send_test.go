@@ -141,7 +141,7 @@ func (u *randomUser) publishAsync(rng *rand.Rand, c *client.Client, sender strin
 // bulkSize is a packet size at which three packets fill a message to a worker.
 const bulkSize = 200 << 10
 
-// bulkPublishLoop repeatedly publishes n packets of one size and priority to one repository.
+// bulkPublishLoop repeatedly publishes n packets to one repository. The n packets have the same size and priority.
 func (u *randomUser) bulkPublishLoop(rng *rand.Rand, n, size int) {
 	c, _, err := u.dial()
 	if err != nil {

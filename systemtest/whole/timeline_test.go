@@ -15,7 +15,7 @@ type timeline struct {
 	spans []*span
 }
 
-// begin starts a span.
+// begin starts a new interval, and returns a function that ends the interval.
 func (l *timeline) begin() (end func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -37,7 +37,7 @@ func (l *timeline) overlaps(from, to time.Time) bool {
 // recoveryTime is how long a cluster may take after a fault to elect leaders and to reconnect.
 const recoveryTime = 10 * time.Second
 
-// calm reports whether the given interval was free of node faults and of the recovery from them.
+// calm returns true if, during the given interval, no node had a fault and the cluster was not recovering from a fault.
 func (u *randomUser) calm(from, to time.Time) bool {
 	return !u.faults.overlaps(from.Add(-recoveryTime), to)
 }

@@ -25,7 +25,7 @@ type randomUser struct {
 	team    account
 	repos   []string
 	groups  []*groupLedger
-	brisk   bool // the run favours growing leases: it uses mostly fast handlers, one priority and bursts
+	brisk   bool // if true, the run uses mostly fast handlers, one priority and bursts, so that leases can grow
 
 	faults timeline
 	reader *client.Client // the client that reads live output
@@ -82,7 +82,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(u.publishLoop)
 	u.startTask(u.httpPublishLoop)
 	if *heavy {
-		u.startTask(func(rng *rand.Rand) { u.bulkPublishLoop(rng, 10, bulkSize) }) // together these packets exceed one message to a worker
+		u.startTask(func(rng *rand.Rand) { u.bulkPublishLoop(rng, 10, bulkSize) }) // these packets do not fit into one message to a worker
 	}
 	u.startTask(u.callLoop)
 	u.startTask(u.adminLoop)

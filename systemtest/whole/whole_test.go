@@ -48,7 +48,7 @@ func TestRandomUser(t *testing.T) {
 				runRandomUser(t, seed, *unrest, logger, seen)
 			})
 			if t.Failed() {
-				fmt.Printf("seed %d has failed\n", seed) // the details appear only after the last seed
+				fmt.Printf("seed %d has failed\n", seed) // print this now, because the test's log appears only after the last seed
 				t.Logf("to run it again: make user FIRST=%d SEEDS=1; goroutines take turns in another order each time, so it may need some runs", seed)
 			}
 		})

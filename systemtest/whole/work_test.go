@@ -150,7 +150,7 @@ func (w *worker) delayInbound() {
 	time.AfterFunc(time.Duration(w.intN(3000))*time.Millisecond, func() { w.card.blockInbound(false) })
 }
 
-// handle completes most packets. For the others it fails, hangs, holds the group, or reports a dead letter.
+// handle succeeds for most packets. For the other packets it fails, hangs, puts the group on hold, or reports a dead letter.
 func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 	r := w.g.begin(ctx, w.name, w.lease, d)
 	if r.packet == nil {

@@ -65,8 +65,8 @@ func receiveFrames(s grpc.ServerStream) (frames <-chan *codec.PublishFrame, fail
 	})
 }
 
-// answerFrame passes each packet to accept, and sends the results unless beforeSend fails. index counts the
-// stream's packets.
+// answerFrame calls the accept function for each packet of the frame, and increments *index each
+// time. It then sends the results, unless beforeSend returns an error.
 func answerFrame(s grpc.ServerStream, f *codec.PublishFrame, index *uint64, accept func(*wire.Packet) (wire.ResultView, error), beforeSend func() error) error {
 	var answer []byte
 	for i := range f.Packets {

@@ -1,6 +1,6 @@
 // Package order decides, for one repository, which packet a producer sends next and under which
-// position, and what an answer or a lost connection means for the packets. It has no goroutine,
-// clock or IO. Start with lane.go.
+// position. It also decides what an answer or a lost connection means for the packets. It has no
+// goroutine, clock or IO. Start with lane.go.
 //
 // A try is one transmission of a packet. A round lasts until the lane has resolved a failure.
 //
@@ -16,10 +16,10 @@
 //
 // # Inputs and outputs
 //
-// Push adds a packet. Peek and Take return the next packet to send. Each Take gets exactly one
-// result: from Answer, or from Lost, which covers all tries in flight. After each input the caller
-// calls Step and carries out the result, until it is StepNone. Ended returns the packets that ended
-// without a final answer.
+// Push adds a packet. Peek and Take return the next packet to send. For each Take, the caller must
+// report exactly one result by calling Answer or Lost. One call of Lost covers all tries in flight.
+// After each input the caller calls Step and carries out the result, until it is StepNone. Ended
+// returns the packets that ended without a final answer.
 //
 // # Why a lane stops and resolves
 //

@@ -27,7 +27,7 @@ type packetState uint8
 const (
 	queued   packetState = iota // waiting to be sent or resent
 	inFlight                    // sent and not answered
-	ended                       // accepted, refused or withdrawn; not yet removed from the queue
+	ended                       // the packet was accepted, refused or withdrawn, but is still in the queue
 )
 
 type queuedPacket[T any] struct {

@@ -21,7 +21,7 @@ export interface Options<N extends CallName> {
   /** A body that is not JSON. */
   raw?: BodyInit;
   headers?: Record<string, string>;
-  /** The default is the namespace of the page's link. */
+  /** The namespace of the call. The default is the namespace in the page's URL. */
   namespace?: string;
   signal?: AbortSignal;
   /** In call(), the timeout covers the whole response. In request(), it covers only the wait for the headers. */
@@ -31,12 +31,12 @@ export interface Options<N extends CallName> {
 const readTimeoutMs = 15_000;
 const changeTimeoutMs = 60_000;
 
-/** Makes a call and returns its JSON answer. It throws an ApiError, or the signal's reason. */
+/** Makes a call and returns its JSON answer. It throws an ApiError if the call fails, and the signal's reason if it is aborted. */
 export function call<N extends CallName>(name: N, options: Options<N> = {}): Promise<Answer<N>> {
   return exchange(name, options, async (response) => (response.status === 204 ? undefined : await response.json()) as Answer<N>);
 }
 
-/** Makes a call and returns the successful response unread, for streams and downloads. The signal also ends the body. */
+/** Like call(), but the caller reads the response's body. Use it for streams and downloads. The signal also aborts that reading. */
 export function request<N extends CallName>(name: N, options: Options<N> = {}): Promise<Response> {
   return exchange(name, options, (response) => Promise.resolve(response));
 }
@@ -46,7 +46,7 @@ async function exchange<N extends CallName, T>(name: N, options: Options<N>, rea
   const timeout = new AbortController();
   const signal = AbortSignal.any(options.signal ? [options.signal, timeout.signal] : [timeout.signal]);
   const body = options.raw ?? (options.body === undefined ? undefined : JSON.stringify(options.body));
-  // This is outside the try block, so that a name that is invalid in a URL or header is not reported as an unreachable node.
+  // Build the request outside the try block. Otherwise an invalid name in a URL or header would be reported as an unreachable node.
   const target = url(path, options.path, options.query);
   const init: RequestInit = { method, headers: headers(options), body, signal, cache: "no-store" };
   const timer = setTimeout(() => timeout.abort(), options.timeoutMs ?? (method === "GET" ? readTimeoutMs : changeTimeoutMs));

@@ -1,7 +1,7 @@
 // Connection state that every call updates: whether the node is reachable, its clock offset, and whether it accepts the viewer.
 import { Store } from "../lib/store";
 
-/** True while the node is unreachable. A call without a response sets it, and the next response clears it. */
+/** True while the node is unreachable. It becomes true when a call gets no response, and false when the next response arrives. */
 export const away = new Store(false);
 
 /** The message of the first 401 response since the last successful session check. It is empty if there was none. */

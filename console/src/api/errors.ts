@@ -1,4 +1,4 @@
-/** A call that failed. The code is one of the API's, or AWAY if no node answered. */
+/** The error of a failed call. Its code is an error code of the API, or AWAY if no node answered. */
 export class ApiError extends Error {
   constructor(
     readonly code: string,

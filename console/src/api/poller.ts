@@ -7,7 +7,7 @@ export interface PollState<T> {
   error?: Error;
   /** True if data may no longer be current: the last attempt failed, or its answer is overdue. */
   stale: boolean;
-  /** When data arrived, by the browser's clock. */
+  /** The time at which `data` arrived, according to the browser's clock. */
   at?: number;
 }
 
@@ -31,7 +31,7 @@ export class Poller<T> {
     private readonly report: (state: PollState<T>) => void,
   ) {}
 
-  /** Loads now. It abandons a request in flight, whose answer may be older than the caller's change. */
+  /** Reloads the value now. A request in flight is abandoned, because its answer may not include the caller's latest change. */
   refresh(): void {
     this.stop();
     if (this.#paused) this.#due = true;

@@ -11,13 +11,13 @@ type Load<T> = (signal: AbortSignal) => Promise<T>;
 /** Counts the calls of refreshAll. */
 export const changes = new Store(0);
 
-/** Makes each usePoll on the page load again now. An action calls it after it has changed something. */
+/** Reloads the value of every usePoll on the page. An action calls this function after it has changed something. */
 export function refreshAll(): void {
   changes.set(changes.value + 1);
 }
 
 /**
- * Loads a value, and reloads it everyMs after each answer while the tab is visible. With Infinity it reloads only after an action.
+ * Loads a value, and reloads it `everyMs` after each answer while the tab is visible. Pass Infinity to reload only after an action.
  * When an input changes, it drops the old value and restarts. The inputs must include every value that the load function uses.
  */
 export function usePoll<T>(load: Load<T>, inputs: unknown[], everyMs = 2000): Poll<T> {

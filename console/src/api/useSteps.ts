@@ -1,4 +1,4 @@
-// The node runs counts and searches in steps, because they can take long. Each answer contains the cursor of the next step.
+// Counting and searching can take long, so the node does both in steps. Each answer contains the cursor of the next step.
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { asError } from "./errors";
 

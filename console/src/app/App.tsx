@@ -27,6 +27,6 @@ function Screen() {
   if (!current) return <Gate title="Connecting">{check.error ? <Failure error={check.error} retry={check.refresh} /> : <Loading />}</Gate>;
   if (!current.viewer) return <SignIn ended={current.ended} />;
   const { key, namespace, operations, repos, groups } = current.viewer;
-  // The key remounts the frame when the viewer's rights change, so that data loaded with the old rights disappears.
+  // Changing `key` remounts the frame. So when the viewer's rights change, data that was loaded with the old rights disappears.
   return <Frame key={JSON.stringify([key, namespace, operations, repos, groups])} viewer={current.viewer} />;
 }

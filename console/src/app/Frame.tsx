@@ -28,7 +28,7 @@ import { SignInDialog } from "./SignIn";
 export function Frame({ viewer }: { viewer: Viewer }) {
   const here = useStore(place);
   const main = useRef<HTMLElement>(null);
-  // The key omits the query, so that a page keeps its state when only the query changes.
+  // pageKey does not depend on the URL's query, so that a page keeps its state when only the query changes.
   const pageKey = JSON.stringify([here.segments, currentNamespace()]);
   const shownKey = useRef(pageKey);
   useEffect(() => {

@@ -8,7 +8,7 @@ import { Text } from "../components/Text";
 import { currentNamespace, homeNamespace, inNamespace, place } from "../routes/location";
 import { listNamespaces } from "../services/namespaces";
 
-/** Set `fixed` if the viewer's key is limited to one namespace. The picker then appears only after a link to another namespace. */
+/** Set `fixed` if the viewer's key is limited to one namespace. The picker then appears only if the URL names another namespace. */
 export function NamespacePicker({ fixed }: { fixed: boolean }) {
   const name = (
     <>

@@ -13,12 +13,12 @@ import { Failure, Notice } from "./States";
 import { toast } from "./Toast";
 
 interface ButtonProps {
-  /** Whether the viewer may perform the action, from can(). If false, the button is hidden. */
+  /** Whether the viewer may perform the action. Pass the result of can(). If it is false, the button is hidden. */
   allowed: boolean;
   dialog: () => VNode;
   /** Use "primary" for the main action of a page, and "quiet" in table rows. */
   look?: "primary" | "quiet";
-  /** The name for screen readers, if the text alone is ambiguous: "Revoke ci". */
+  /** A fuller name for screen readers, such as "Revoke ci". Set it if the button's text alone is ambiguous. */
   label?: string;
   disabled?: boolean;
   children: ComponentChildren;
@@ -45,7 +45,7 @@ interface DialogProps<T> {
   title: ComponentChildren;
   /** The verb on the confirmation button. */
   confirm: string;
-  /** Replaces Cancel on the button that closes the dialog, if the action itself cancels something. */
+  /** The text of the button that closes the dialog. Set it if the default text "Cancel" could be confused with the action. */
   dismiss?: string;
   /** Marks the action as destructive. */
   danger?: boolean;
@@ -56,7 +56,7 @@ interface DialogProps<T> {
   /** The equivalent command line. */
   command: Command | Command[];
   run: () => Promise<T>;
-  /** Describes the outcome. A string closes the dialog and appears as a toast. An element is shown inside the dialog. */
+  /** Returns the outcome to show. If that is a string, the dialog closes and a toast appears. An element is shown in the dialog. */
   done: (answer: T) => string | VNode;
   /** The explanation of the action, and the form's fields. */
   children?: ComponentChildren;

@@ -6,7 +6,7 @@ import { Store, useStore } from "../lib/store";
 
 export interface Series {
   label: string;
-  /** One value for each time. Null is a gap. */
+  /** One value for each point in time. A null value leaves a gap in the line. */
   values: (number | null)[];
   /** By default, the position of the series in the list selects its colour. */
   color?: "blue" | "teal" | "violet" | "amber" | "red";
@@ -23,7 +23,7 @@ interface Props {
   /** The first and last time on the axis. By default the axis covers the data. */
   span?: [number, number];
   height?: number;
-  /** The values are whole numbers, so the axis has no fractions. */
+  /** Set this if the values are whole numbers. The axis then shows no fractions. */
   whole?: boolean;
 }
 
@@ -94,7 +94,7 @@ const durationSteps = [
   ...[1, 2, 6, 12, 24, 48, 240, 720, 2400, 24_000].map((hours) => hours * 3_600_000),
 ];
 
-/** Returns the indexes of the values that have a gap on both sides, and so are not part of any line. */
+/** Returns the indexes of the values that have a gap on both sides. No line passes through these values. */
 function lonePoints(chart: uPlot, series: number): number[] {
   const values = chart.data[series] as (number | null)[];
   const known = (i: number) => typeof values[i] === "number";

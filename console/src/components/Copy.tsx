@@ -11,7 +11,7 @@ function words(line: string) {
     .map((part) => (/^--[a-z-]+$/.test(part) ? <span class="nowrap">{part}</span> : <Text multiline>{part}</Text>));
 }
 
-/** Shows a line with a button that copies it. The label names the line, such as "command". */
+/** Shows a line of text and a button that copies it. `label` says what the line is, for example "command". */
 export function Copyable({ label, children }: { label: string; children: string }) {
   const code = useRef<HTMLElement>(null);
   const [outcome, setOutcome] = useState("");
@@ -39,7 +39,7 @@ export function Copyable({ label, children }: { label: string; children: string 
   );
 }
 
-/** Shows one command, or several in the order in which to run them. */
+/** Shows one or more commands, in the order in which the user must run them. */
 export function CommandLine({ command }: { command: Command | Command[] }) {
   const lines = [command].flat().map((one) => commandLine(one, currentNamespace()));
   return <Copyable label="command">{lines.join("\n")}</Copyable>;

@@ -1,4 +1,4 @@
-// App renders all dialogs, so that a dialog stays open when a poll removes the table row that opened it.
+// The App component renders all dialogs, so that a dialog stays open when a poll removes the table row that opened it.
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";
 import { Store, useStore } from "../lib/store";
@@ -7,7 +7,7 @@ import { Icon } from "./Icon";
 
 const opened = new Store<VNode | undefined>(undefined);
 
-/** Shows a component whose root is a Dialog or an ActionDialog, until it is closed or the user follows a link. */
+/** Shows a dialog until it is closed or the user follows a link. The component's root must be a Dialog or an ActionDialog. */
 export function openDialog(dialog: VNode): void {
   opened.set(dialog);
 }
@@ -34,9 +34,9 @@ export function DialogHost() {
 
 interface Props {
   title: ComponentChildren;
-  /** Keeps the dialog open, so that the user sees the outcome of a call in flight. */
+  /** While this is true, the dialog stays open, so that the user sees the outcome of a running call. */
   busy?: boolean;
-  /** Only the user closes the dialog, because it shows something that cannot be loaded again. */
+  /** If true, the dialog never closes automatically. Set it if the dialog shows something that cannot be loaded again. */
   keep?: boolean;
   children: ComponentChildren;
 }

@@ -25,7 +25,7 @@ interface TextFieldProps extends FieldProps<string> {
   placeholder?: string;
   required?: boolean;
   secret?: boolean;
-  /** Makes the field a text area. */
+  /** If set, the field is a text area with this number of rows. */
   rows?: number;
 }
 
@@ -46,7 +46,7 @@ export function TextField({ label, hint, value, onChange, secret, rows, ...rest 
   );
 }
 
-/** An option is a value, or a value and its label. */
+/** A drop-down list. Each option is either a value, or a pair of a value and its label. */
 export function SelectField<T extends string>(props: FieldProps<T> & { options: readonly (T | readonly [T, string])[] }) {
   const id = useId();
   const options = props.options.map((option) => (typeof option === "string" ? ([option, option] as const) : option));

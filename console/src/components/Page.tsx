@@ -73,9 +73,9 @@ export function Card({ title, hint, actions, children }: CardProps) {
 
 interface TabsProps {
   label: string;
-  /** An entry that is false is left out. */
+  /** The tabs to show. Entries with the value `false` are skipped. */
   tabs: ({ label: ComponentChildren; href: string; current: boolean } | false)[];
-  /** Draws a small switch between views, for use inside a card. */
+  /** If true, the tabs are drawn as a small switch that fits inside a card. */
   small?: boolean;
 }
 

@@ -4,7 +4,7 @@ import { CheckField, SelectField, TextField } from "./Fields";
 
 interface Props {
   settings: Setting[];
-  /** The node's answer with the present values. */
+  /** The node's answer, which contains the current values of the settings. */
   answer: object;
   /** The fields that the user has edited. */
   texts: Texts;

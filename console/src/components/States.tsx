@@ -37,7 +37,7 @@ export function Notice({ tone = "info", children }: { tone?: Tone; children: Com
 
 /** Shows the error message of a failed call. */
 export function Failure({ error, retry }: { error: Error; retry?: () => void }) {
-  // Prefix the name of the invalid field if the message lacks it, as in "must be 1 to 1000".
+  // A message such as "must be 1 to 1000" does not name the invalid field, so put the field's name in front of it.
   const field = hasCode(error, "INVALID_ARGUMENT") && !error.message.includes(error.field) ? `${error.field}: ` : "";
   return (
     <Notice tone={hasCode(error, "NOT_FOUND", "PERMISSION_DENIED") ? "warning" : "danger"}>

@@ -5,9 +5,9 @@ import { navigate } from "../routes/location";
 export interface Column<Row> {
   title: string;
   cell: (row: Row) => ComponentChildren;
-  /** "number" aligns right. "name" and "prose" take the spare width. "actions" and "select" hide the column's title. */
+  /** A "number" column is right-aligned. "name" and "prose" columns take the spare width. The other kinds hide their title. */
   kind?: "number" | "name" | "prose" | "actions" | "select";
-  /** Replaces the title in the table header, for example with a link that sorts. */
+  /** If set, this is shown in the table header instead of the title. An example is a link that sorts the table. */
   head?: ComponentChildren;
   sorted?: "ascending" | "descending";
 }
@@ -15,7 +15,7 @@ export interface Column<Row> {
 interface Props<Row> {
   /** The table's name for screen readers. */
   label: string;
-  /** An entry that is false is left out. */
+  /** The columns to show. Entries with the value `false` are skipped. */
   columns: (Column<Row> | false)[];
   rows: readonly Row[];
   rowKey: (row: Row, index: number) => string | number;

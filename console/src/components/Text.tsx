@@ -2,14 +2,14 @@ import { pieces, visible } from "../lib/visible";
 
 interface Props {
   children: string | undefined;
-  /** Keeps the text on one line, and cuts it with an ellipsis. By default it wraps. */
+  /** If true, the text stays on one line and is shortened with an ellipsis. By default the text wraps. */
   cut?: boolean;
-  /** Keeps line ends and tabs. */
+  /** If true, line breaks and tabs are displayed instead of escaped. */
   multiline?: boolean;
   mono?: boolean;
 }
 
-/** Shows text that a user wrote: a name, an error, metadata. Hidden characters become escapes. */
+/** Shows text that a user wrote, such as a name or an error. Invisible characters are shown as escape sequences. */
 export function Text({ children = "", cut, multiline, mono }: Props) {
   const classes = ["text", cut && "cut", multiline && "multiline", mono && "mono"].filter(Boolean).join(" ");
   return (

@@ -15,7 +15,7 @@ export function useClock(describe: (now: number) => string): string {
   return describe(nodeNow());
 }
 
-/** Shows a time of the API relative to the node's clock, such as "14 min ago". Its title has the exact time. */
+/** Shows a timestamp relative to the node's clock, such as "14 min ago". A tooltip shows the exact time. */
 export function Time({ at }: { at: string | number | undefined }) {
   const ms = new Date(at ?? NaN).getTime();
   const text = useClock((now) => (ms > 0 ? relative(ms, now) : ""));

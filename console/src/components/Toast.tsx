@@ -5,7 +5,7 @@ import { Text } from "./Text";
 
 const latest = new Store<{ message: string } | undefined>(undefined);
 
-/** Reports a success for a few seconds. */
+/** Shows a success message for a few seconds. */
 export function toast(message: string): void {
   latest.set({ message });
 }

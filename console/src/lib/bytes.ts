@@ -1,4 +1,4 @@
-/** Bytes are backed by a plain buffer, as a Blob requires. */
+/** A byte array that is backed by a plain ArrayBuffer, because Blob requires that kind of buffer. */
 export type Bytes = Uint8Array<ArrayBuffer>;
 
 export function fromBase64(text: string): Bytes {

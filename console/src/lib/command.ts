@@ -7,17 +7,17 @@ export interface Command {
   /** The subcommand, such as "group set". */
   verb: string;
   args?: string[];
-  /** The flags, indexed by name without the leading dashes. Undefined values are omitted, and a list repeats its flag. */
+  /** Maps each flag's name (without dashes) to its value. Undefined values are skipped. For a list, the flag is repeated per item. */
   flags?: Record<string, FlagValue>;
   /** Text for the command's standard input. */
   input?: string;
   /** The program that a worker runs. */
   program?: string;
-  /** The default is the page's namespace. It is false for a command of the whole cluster. */
+  /** The default is the page's namespace. Pass false if the command applies to the whole cluster. */
   namespace?: string | false;
 }
 
-/** Quotes a word for a shell. A word with hidden characters gets the form $'…' of bash, zsh and POSIX.1-2024. */
+/** Quotes a word for a shell. If the word has invisible characters, it uses $'…', which bash, zsh and POSIX.1-2024 support. */
 export function quote(word: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
   if (visible(word) === word) return `'${word.replaceAll("'", "'\\''")}'`;

@@ -1,4 +1,4 @@
-/** Reports whether a name matches a key's patterns. In a pattern, a final * matches any suffix, a leading ! excludes, and \ escapes. */
+/** Reports whether a name matches a key's patterns. A final * matches any suffix, a leading ! negates, and \ is the escape character. */
 export function matchesPatterns(patterns: string[], name: string): boolean {
   const matches = (pattern: string) => {
     const tokens = pattern.match(/\\?./gsu) ?? [];

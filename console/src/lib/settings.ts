@@ -1,4 +1,4 @@
-// Form support for the settings in the OpenAPI file. Users enter each value in the syntax of its command-line flag.
+// Helpers for forms that edit the settings from the OpenAPI file. Users enter each value in the syntax of its command-line flag.
 import { described } from "../api/generated/settings";
 import type { Command } from "./command";
 import { parseDuration } from "./format";
@@ -13,7 +13,7 @@ export interface Setting {
   choices?: string[];
   /** True if the setting cannot be changed after creation. */
   fixed?: boolean;
-  /** The setting that holds the period of this rate. */
+  /** If this setting is a rate, `period` names the setting that holds the rate's period. */
   period?: string;
 }
 
@@ -31,7 +31,7 @@ function shortDuration(text: string): string {
   return text.replace(/(?<=[hm])0s$/, "").replace(/(?<=h)0m$/, "");
 }
 
-/** Returns a setting's value in an answer, or "" if it has none. */
+/** Reads a setting's value from the node's answer, and returns it as text. Returns "" if the setting has no value. */
 export function textOf({ name, kind, period = "" }: Setting, answer: object): string {
   const values = answer as Record<string, string | undefined>;
   const value: unknown = values[name];

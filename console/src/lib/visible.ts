@@ -15,7 +15,7 @@ function escape(character: string): string {
   return short[character] ?? (code < 0x100 ? `\\x${code.toString(16).padStart(2, "0")}` : `\\u{${code.toString(16)}}`);
 }
 
-/** Splits text into plain and escaped pieces. If `multiline` is true, line ends and tabs are not escaped. */
+/** Splits text into plain and escaped pieces. If `multiline` is true, line breaks and tabs are not escaped. */
 export function pieces(text: string, multiline = false): Piece[] {
   const result: Piece[] = [];
   let from = 0;
@@ -31,7 +31,7 @@ export function pieces(text: string, multiline = false): Piece[] {
   return result;
 }
 
-/** Returns text with its hidden characters escaped, for titles, labels and options. */
+/** Escapes the invisible characters in a text. Use it for titles, labels and options. */
 export function visible(text: string): string {
   return text.replace(hidden, escape);
 }

@@ -1,6 +1,6 @@
 import { flag, oneOf, Route, text } from "./route";
 
-/** `q` filters the tab's list. `cluster` shows the keys or the audit of the whole cluster instead of one namespace. */
+/** `q` filters the tab's list. If `cluster` is set, the keys or audit records of the whole cluster are shown. */
 export const accessRoute = new Route("/access", {
   tab: oneOf("namespaces", "limits", "keys", "schedules", "audit"),
   q: text,

@@ -32,21 +32,21 @@ export function followLocation(): void {
   read();
 }
 
-/** The namespace for links that specify none. It is the namespace of the viewer's key, or "default". */
+/** The namespace that is used if a link names no namespace. It is the namespace of the viewer's key, or "default". */
 export const homeNamespace = new Store("");
 
 export function currentNamespace(): string {
   return place.value.query.get("namespace") || homeNamespace.value;
 }
 
-/** Navigates to a link. The option `replace` avoids a new history entry, which is useful while the user types. */
+/** Navigates to a link. If `replace` is set, no entry is added to the browser's history. This is useful while the user types. */
 export function navigate(link: string, { replace = false } = {}): void {
   if (replace) history.replaceState(null, "", link);
   else history.pushState(null, "", link);
   place.set({ ...parsePlace(link), replaced: replace });
 }
 
-/** Returns the link to the same section and tab in another namespace. Names and cursors do not carry over. */
+/** Returns the link to the same section and tab in another namespace. All other parameters of the current link are dropped. */
 export function inNamespace({ segments: [section = ""], query }: Place, namespace: string): string {
   const tab = section === "access" && query.get("tab");
   return `#/${section === "repos" ? "groups" : section}?${new URLSearchParams({ ...(tab && { tab }), namespace }).toString()}`;

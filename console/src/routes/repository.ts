@@ -5,7 +5,7 @@ const sequence: Parameter<string> = (value) => (/^[1-9]\d{0,18}$/.test(value ?? 
 export const repositoryRoute = new Route("/repos/:repo", {
   repo: text,
   group: text,
-  /** The first packet of the lane's page. */
+  /** The sequence at which the displayed page of packets starts. */
   from: sequence,
   packet: sequence,
   tab: oneOf("content", "metadata", "attempts", "output", "result"),

@@ -6,14 +6,14 @@ export type Parameter<T> = (text: string | null) => T;
 export const text: Parameter<string> = (value) => value ?? "";
 export const flag: Parameter<boolean> = (value) => value === "true";
 
-/** The first choice is the default. */
+/** Returns a parser for a parameter that must be one of the given choices. The first choice is the default. */
 export function oneOf<const T extends string>(...choices: [T, ...T[]]): Parameter<T> {
   return (value) => choices.find((choice) => choice === value) ?? choices[0];
 }
 
 type Value = string | number | boolean;
 
-/** The links of one page. P is the type of their parameters. */
+/** Builds and parses the links to one page. P is the type of the links' parameters. */
 export class Route<P extends Record<string, Value>> {
   readonly #pattern: string[];
 
@@ -25,7 +25,7 @@ export class Route<P extends Record<string, Value>> {
     this.#pattern = pattern.split("/").filter(Boolean);
   }
 
-  /** Returns the parameters, or undefined if the place belongs to another page. */
+  /** Parses the parameters from a location. Returns undefined if the location belongs to another page. */
   match({ segments, query }: Place): P | undefined {
     const pattern = this.#pattern;
     if (segments.length !== pattern.length || pattern.some((part, i) => !part.startsWith(":") && part !== segments[i])) return undefined;
@@ -50,12 +50,12 @@ export class Route<P extends Record<string, Value>> {
     return `#/${path.join("/")}${query.size > 0 ? "?" : ""}${query.toString()}`;
   }
 
-  /** Returns the href of the current place with some parameters changed. */
+  /** Returns a link to the current location, in which the given parameters are replaced. */
   with(changes: Partial<P>): string {
     return this.link({ ...this.match(place.value), ...changes });
   }
 
-  /** Changes some parameters of the current place, without a new entry in the browser's history. */
+  /** Changes some parameters of the current URL, without adding an entry to the browser's history. */
   set(changes: Partial<P>): void {
     navigate(this.with(changes), { replace: true });
   }

@@ -14,7 +14,7 @@ export interface Tally {
   count: number;
   /** The error groups, largest first. If there are too many different errors, some dead letters are in no group. */
   groups: ErrorGroup[];
-  /** A filter bound that excludes dead letters created after the count. It is empty before the first step. */
+  /** Pass this time in a filter to exclude the dead letters that were created after the count. It is empty before the first step. */
   until: string;
   unanswered: number[];
 }
@@ -49,12 +49,12 @@ export function countStep(group: string, filter: Filter): Step<Tally> {
 
 export type Action = "redrive" | "discard" | "export";
 
-/** Returns the newest dead letter's time. This bound excludes a redriven packet that has failed again under the same sequence. */
+/** Returns the time of the newest dead letter. Filtering up to this time excludes packets that were redriven and have failed again. */
 function untilOf(letters: Letter[]): string | undefined {
   return letters.toSorted((a, b) => Date.parse(b.at ?? "") - Date.parse(a.at ?? ""))[0]?.at;
 }
 
-/** Returns the command that acts on the same dead letters. */
+/** Returns the command line that applies the action to the dead letters in the given scope. */
 export function deadCommand(action: Action, group: string, { filter, letters }: Scope): Command {
   const verb = `dead ${action}`;
   const args = action === "export" ? ["dead.jsonl"] : [];
@@ -70,7 +70,7 @@ export function deadCommand(action: Action, group: string, { filter, letters }: 
 
 const lettersInStep = 2000;
 
-/** Redrives or discards in steps, and yields the number that each step has handled. */
+/** Redrives or discards dead letters in steps. After each step it yields how many dead letters that step has handled. */
 export async function* settleLetters(action: "redrive" | "discard", group: string, { filter, letters }: Scope): AsyncGenerator<number> {
   const { repo, ...rest } = filter ?? {};
   const selection = letters

@@ -1,7 +1,7 @@
 import { call, type Query, type Schemas } from "../api/call";
 import { can } from "./session";
 
-/** A group is partial if its counts lack some partitions. */
+/** `partial` is true if some partitions did not answer, so that the group's counts are incomplete. */
 export type Group = Schemas["Group"] & { partial?: boolean };
 export type GroupHistory = Schemas["GetGroupHistoryResponse"];
 

@@ -13,7 +13,7 @@ export interface PacketRef {
   sequence: string;
 }
 
-/** Reads a page of a lane, starting at `from`. By default it reads the page with the `wanted` packet, or with the lane's next packet. */
+/** Reads the page of a lane that starts at `from`. If `from` is empty, the page contains the packet `wanted`, or else the next packet. */
 export async function readLane(repo: string, group: string, from: string, wanted: string, signal: AbortSignal): Promise<Lane> {
   const read = (first: string) => call("ReadLane", { query: { repo, group, from: first, limit: 30 }, signal });
   const lane = await read(from);
@@ -26,7 +26,7 @@ export function lookUp({ repo, group, sequence }: PacketRef, preview: number | u
   return call("LookupPacket", { path: { repo, packet: sequence }, query: { by: "sequence", group, preview }, signal, timeoutMs: 60_000 });
 }
 
-/** Finds a packet by its id or sequence. The result includes the repository, because an unordered packet has its own. */
+/** Finds a packet by its id or sequence. It also returns the repository, because an unordered packet is in a separate repository. */
 export async function findPacket(
   repo: string,
   packet: string,

@@ -10,7 +10,7 @@ export function createSchedule(body: Body<"CreateSchedule">) {
   return call("CreateSchedule", { body });
 }
 
-/** The body replaces the whole definition. */
+/** Replaces the schedule's whole definition with `body`. */
 export function updateSchedule(name: string, body: Body<"UpdateSchedule">) {
   return call("UpdateSchedule", { path: { name }, body });
 }

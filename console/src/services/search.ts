@@ -4,7 +4,7 @@ import type { Step } from "../api/useSteps";
 import { findPacket } from "./repositories";
 import { can } from "./session";
 
-/** A search stops by itself after this many new matches, until the user continues it. */
+/** A search pauses after it has found this many new matches. The user can then continue the search. */
 export const matchesAtOnce = 50;
 
 export type FoundRepositories = Pick<Schemas["SearchRepositoriesResponse"], "repos"> & { unanswered: number[]; steps: number };

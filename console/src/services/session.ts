@@ -8,7 +8,7 @@ import { homeNamespace } from "../routes/location";
 
 export type Viewer = Schemas["ConsoleSession"];
 
-/** Has no viewer if the user must sign in. `ended` then explains why the previous console session ended, if there was one. */
+/** `viewer` is undefined if the user must sign in. If an earlier console session has ended, `ended` gives the reason. */
 export type Session = { viewer: Viewer } | { viewer?: undefined; ended?: string };
 
 /** The current console session. It is undefined until the node has answered. */
@@ -56,7 +56,7 @@ export function viewer(): Viewer | undefined {
 /** Matches the suffix of an unordered packet's repository. A key's patterns apply to the name without this suffix. */
 export const unorderedSuffix = /~unordered-[0-9a-f]{32}$/;
 
-/** Reports whether the viewer may make a call, by its name in docs/openapi.json. The node checks it again. */
+/** Reports whether the viewer may make a call. `name` is the call's name in docs/openapi.json. The node also checks each call itself. */
 export function can(name: CallName, { repo, group }: { repo?: string; group?: string } = {}): boolean {
   const me = viewer();
   if (!me?.operations.includes(name)) return false;

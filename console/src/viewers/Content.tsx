@@ -14,12 +14,12 @@ import "./viewers.css";
 interface Props {
   label: string;
   bytes: Bytes;
-  /** A packet's metadata may name its file or language. */
+  /** The packet's metadata, which may contain a file name or a language. */
   metadata?: Record<string, string>;
   /** The display format that the user has chosen, or empty. `link` returns the URL for another format. */
   form: string;
   link: (form: Form) => string;
-  /** Shown at the right end of the toolbar. */
+  /** Controls that are shown at the right end of the toolbar. */
   tools: ComponentChildren;
 }
 

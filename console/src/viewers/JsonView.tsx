@@ -6,10 +6,10 @@ import { membersOf, type Member, type Span } from "./json";
 
 const membersAtOnce = 100;
 const charactersAtOnce = 2000;
-/** Nested values up to this length start expanded, down to the third level. */
+/** A nested value is initially expanded if it has at most this many characters and is within the first three levels. */
 const smallValue = 600;
 
-/** Shows valid JSON as a tree. A value is read when it is unfolded, and numbers and strings appear as they were written. */
+/** Shows valid JSON as a tree. A value is parsed only when it is expanded. Numbers and strings appear exactly as they were written. */
 export function JsonView({ label, text, root }: { label: string; text: string; root: Span }) {
   return (
     <div class="viewer json" role="group" aria-label={label} tabIndex={0}>

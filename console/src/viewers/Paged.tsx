@@ -5,9 +5,9 @@ import { count } from "../lib/format";
 interface Props {
   label: string;
   pages: number;
-  /** Keeps the end of a growing content in view, until the user moves away from the end. */
+  /** If true, the view stays at the end while the content grows, until the user moves away from the end. */
   follow?: boolean;
-  /** Draws one page, counted from 0. */
+  /** Renders the page that has the given number. The first page is number 0. */
   children: (page: number) => ComponentChildren;
 }
 

@@ -7,7 +7,7 @@ import { Paged } from "./Paged";
 interface Props {
   label: string;
   text: string;
-  /** The name of a language, a file's extension, or "diff". Without it the text is plain. */
+  /** The name of a language, a file's extension, or "diff". If it is not set, the text is not highlighted. */
   language?: string;
   follow?: boolean;
 }
@@ -24,7 +24,7 @@ export function TextView({ label, text, language = "", follow }: Props) {
 
 function Lines({ text, first, language }: { text: string; first: number; language: string }) {
   const lines = useMemo(() => linesOf(text), [text]);
-  // Code stays plain until the highlighter is ready, and also if it cannot be loaded.
+  // The code is shown as plain text while the highlighter is loading, or if loading it fails.
   const { data } = useOnce(
     async (signal) => (language && language !== "diff" ? (await import("./highlight")).highlight(lines, language, signal) : undefined),
     [lines, language],

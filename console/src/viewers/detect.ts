@@ -2,13 +2,13 @@
 
 export type Form = "json" | "diff" | "text" | "hex";
 
-/** The character sets that the reader can choose, by their labels for TextDecoder. */
+/** The character sets that the user can choose. The names are those that TextDecoder accepts. */
 export const charsets = ["utf-8", "utf-16le", "utf-16be", "windows-1252", "gb18030", "shift_jis"];
 
-/** The number of characters at the start of a text that are used to detect its format. */
+/** Format detection examines this many characters at the start of a text. */
 const sampleLength = 4096;
 
-/** Returns the character set of bytes, or undefined if they do not look like text. */
+/** Guesses the character set of the given bytes. Returns undefined if the bytes do not look like text. */
 export function charsetOf(bytes: Uint8Array): string | undefined {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return "utf-16le";
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return "utf-16be";
@@ -40,7 +40,7 @@ const signs: [language: string, sign: RegExp][] = [
   ["json", /^[[{]\s*["{]/],
 ];
 
-/** Returns the extension of the file named in the metadata. Otherwise it guesses the language from the text, or returns "". */
+/** If the metadata names a file, returns the file's extension. Otherwise it guesses the language from the text, or returns "". */
 export function languageOf(text: string, metadata: Record<string, string>): string {
   const sample = text.slice(0, sampleLength);
   const named = metadata["language"] ?? /\.(\w+)$/.exec(metadata["path"] ?? metadata["file"] ?? metadata["filename"] ?? "")?.[1];

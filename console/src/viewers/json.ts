@@ -18,14 +18,14 @@ const [openBracket, closeBracket, openBrace, closeBrace] = [0x5b, 0x5d, 0x7b, 0x
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 const escape = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})/y;
 
-/** Returns the value that makes up the whole text, or undefined if the text is not JSON. */
+/** Returns the position of the top-level JSON value, or undefined if the text is not JSON. */
 export function rootOf(text: string): Span | undefined {
   const start = skipSpace(text, 0);
   const end = endOfValue(text, start);
   return end !== invalid && skipSpace(text, end) === text.length ? { start, end } : undefined;
 }
 
-/** Returns up to `limit` members of an array or object, starting behind the member `after`. The text must be valid JSON. */
+/** Returns up to `limit` members of an array or object. If `after` is set, only later members are returned. The JSON must be valid. */
 export function membersOf(text: string, parent: Span, limit: number, after?: Span): { members: Member[]; more: boolean } {
   const members: Member[] = [];
   let at = skipSpace(text, after ? skipSpace(text, after.end) + 1 : parent.start + 1);

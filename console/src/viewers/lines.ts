@@ -7,7 +7,7 @@ const pageCharacters = 16_000;
 export interface Page {
   start: number;
   end: number;
-  /** The number of the page's first line, from 1. */
+  /** The number of the page's first line. Lines are numbered from 1. */
   line: number;
 }
 
@@ -61,7 +61,7 @@ function diffKind(before: string, line: string, after: string): string {
 
 export const hexPageBytes = 4096;
 
-/** Returns the lines of one page of a hex dump, counted from 0. */
+/** Returns the lines of one page of a hex dump. Pages are numbered from 0. */
 export function hexLines(bytes: Uint8Array, page: number, width: number): { offset: string; hex: string; text: string }[] {
   const lines = [];
   for (let at = page * hexPageBytes; at < Math.min(bytes.length, (page + 1) * hexPageBytes); at += width) {

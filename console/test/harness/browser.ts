@@ -46,9 +46,9 @@ function inNamespace(page: Page, link: string): string {
 }
 
 interface OpenOptions extends BrowserContextOptions {
-  /** The key to sign in with. The default is the administrator's, if the node has one. Empty does not sign in. */
+  /** The key to sign in with. The default is the administrator's key, if the node has one. Pass "" to skip signing in. */
   key?: string;
-  /** The console's address, if it is not the node's. */
+  /** The console's address. The default is the node's address. */
   base?: string;
   /** Runs before the console loads. */
   prepare?: (page: Page) => Promise<unknown>;

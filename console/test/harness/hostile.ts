@@ -1,9 +1,9 @@
-// Malicious inputs that the console must show as plain text. If one is executed, the content security policy fails the test.
+// Malicious inputs that the console must show as plain text. Executing one violates the security policy, which fails the test.
 
 export const markup = `<img src=x onerror=alert(1)><script>alert(2)</script>"'&amp;`;
 export const shell = "$(touch pwned) `id` ; it's \\ !*";
 
-/** An escape sequence, a bell, a right-to-left override and a zero-width space, and how the console shows them. */
+/** Contains an escape sequence, a bell, a right-to-left override and a zero-width space. The console shows it as `controlsShown`. */
 export const controls = "\u001b[31m\u0007\u202egnp.exe\u200b";
 export const controlsShown = "\\x1b[31m\\x07\\u{202e}gnp.exe\\u{200b}";
 

@@ -29,7 +29,7 @@ interface CallOptions {
   key?: string;
 }
 
-/** A real node on loopback. It is removed at the latest when the process ends. */
+/** A real node that listens on the loopback interface. It is removed at the latest when the test process ends. */
 export class TestNode {
   /** The node's URL, such as http://127.0.0.1:40123. It stays the same after a restart. */
   address = "";
@@ -65,7 +65,7 @@ export class TestNode {
     return this.#child !== undefined;
   }
 
-  /** Starts the node, or starts it again after kill. */
+  /** Starts the node. It can be called again after kill(). */
   async start(): Promise<void> {
     const args = ["--data-dir", "data", ...this.#ports, ...this.args];
     const child = (this.#child = spawn(binary, args, { cwd: this.folder, env, stdio: ["ignore", "pipe", "pipe"] }));
@@ -143,7 +143,7 @@ export class TestNode {
     return (await run("bash", ["-ec", `waystation() { "$PROGRAM" "$@"; }\n${line}`], this.#commandOptions(""))).stdout;
   }
 
-  /** Creates a key with the flags of `key create`, and returns its secret. */
+  /** Runs `key create` with the given flags, and returns the new key's secret. */
   async createKey(name: string, ...flags: string[]): Promise<string> {
     return (await this.cli("key", "create", name, ...flags)).trim();
   }
@@ -185,7 +185,7 @@ export async function startNode({ keys, tls, args = [] }: NodeOptions = {}, firs
   return node;
 }
 
-/** Starts the nodes n1, n2 and so on, each in a zone of its own, and waits until the partitions have their copies. */
+/** Starts the nodes n1, n2 and so on, and waits until all partitions have their replicas. Each node is in a separate zone. */
 export async function startCluster(size: number, { keys, tls, args = [] }: NodeOptions = {}): Promise<[TestNode, ...TestNode[]]> {
   const first = await startNode({ keys, tls, args: [...args, "--zone", "zone-1"] });
   const others = Array.from({ length: size - 1 }, (_, i) =>

@@ -13,7 +13,7 @@ const policy =
   "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 const types: Record<string, string> = { ".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml" };
 
-/** Serves on a free loopback port until the test ends, and returns the origin. */
+/** Makes the server listen on a free loopback port until the test ends. Returns the server's origin. */
 export async function listen(t: TestContext, server: http.Server): Promise<string> {
   // unref() lets the process exit even if the cleanup hook is skipped because an earlier hook has failed.
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
@@ -21,7 +21,7 @@ export async function listen(t: TestContext, server: http.Server): Promise<strin
   return `${server instanceof https.Server ? "https" : "http"}://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Starts a reverse proxy in front of a node, and returns the console's address. With CONSOLE_DEV=1 it serves a fresh build. */
+/** Starts a reverse proxy in front of a node, and returns the console's address. If CONSOLE_DEV=1, it serves a fresh build. */
 export async function startProxy(
   t: TestContext,
   node: Pick<TestNode, "address"> & Partial<TestNode>,
@@ -54,7 +54,7 @@ export async function startProxy(
   return `${await listen(t, server)}${prefix}/`;
 }
 
-/** Returns a certificate for a proxy, from a new CA. */
+/** Creates a new CA, and returns a certificate that this CA has signed for a proxy. */
 export async function certificate(node: TestNode): Promise<https.ServerOptions> {
   const folder = join(node.folder, "waystation-certs");
   await node.paste("waystation cert ca; waystation cert node proxy");

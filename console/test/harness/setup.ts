@@ -8,7 +8,7 @@ let shared: Promise<[TestNode, ...TestNode[]]> | undefined;
 let tests = 0;
 
 /**
- * Returns a node of the shared cluster, with a new namespace. The cluster has three nodes, uses keys and TLS,
+ * Creates a new namespace in the shared cluster, and returns one of its nodes. The cluster has three nodes, uses keys and TLS,
  * and has been restarted. Tests use it one at a time, and need not restart the nodes that they kill.
  */
 export async function production(): Promise<TestNode> {
@@ -28,7 +28,7 @@ export async function production(): Promise<TestNode> {
   return node;
 }
 
-/** Starts those nodes of a cluster that are down, and waits until the partitions have their copies. */
+/** Restarts each node of the cluster that is down, and waits until all partitions have their replicas. */
 export async function revive(node: TestNode): Promise<void> {
   const down = [node, ...node.peers].filter(({ running }) => !running);
   if (down.length === 0) return;

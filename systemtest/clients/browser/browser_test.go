@@ -1,4 +1,4 @@
-// Package browser_test runs the console's unit tests, and its browser tests in Chromium against real nodes.
+// Package browser_test runs the console's unit tests and browser tests. The browser tests use Chromium and real nodes.
 package browser_test
 
 import (

@@ -1,3 +1,3 @@
-// Package mcp tests `waystation mcp` and /mcp with the clients of the official SDKs for Go, TypeScript and Python.
-// Each client is a process that makes the calls that a test writes to it: see driver_test.go.
+// Package mcp tests `waystation mcp` and /mcp with the clients of the official SDKs for Go, TypeScript and Python. Each
+// client runs in its own process. A test writes calls to that process, and the client makes them: see driver_test.go.
 package mcp

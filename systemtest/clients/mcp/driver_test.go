@@ -24,10 +24,10 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// A driver is a program around an SDK's client. Its argument is a target as JSON, and its key is in WAYSTATION_KEY.
-// It connects, and writes a line with the protocol version and the tools' names. It then reads a tool call from each
-// line of its input, and writes the result as a line. If the client throws an error, the driver writes that as
-// "failed", and exits. The TypeScript driver also takes a call's "timeout" in milliseconds, and continues after it.
+// A driver is a program that wraps an SDK's client. Its argument is a JSON-encoded target, and it reads its key from WAYSTATION_KEY.
+// It connects, and writes a line that contains the protocol version and the tools' names. It then reads a tool call from each line
+// of its input, and writes the result as a line. If the client throws an error, the driver writes the error in the field "failed",
+// and exits. The TypeScript driver also accepts a "timeout" in milliseconds for a call, and keeps running if such a call fails.
 
 // target says where a driver connects. If URL is empty, the driver starts a child process and connects to it.
 type target struct {
@@ -47,7 +47,7 @@ type reply struct {
 	StructuredContent answer
 }
 
-// answer combines the result fields of all tools, as far as the tests need them.
+// answer holds the result of any tool. It has only the fields that the tests need.
 type answer struct {
 	Taken               bool
 	Handle, Repo, State string
@@ -83,11 +83,11 @@ type driver struct {
 	cmd      *exec.Cmd
 	in       io.WriteCloser
 	out      *bufio.Reader
-	childPID string // the path of the file with the process id of the driver's `waystation mcp` child
+	childPID string // the path of a file that contains the process id of the driver's `waystation mcp` child
 	hello    reply
 }
 
-// start starts a driver, and reads its first line. flags are for `waystation mcp`. The caller must call stop.
+// start starts a driver, and reads its first line. The flags are passed to `waystation mcp`. The caller must call stop.
 func (c *cluster) start(t *testing.T, k kind, key string, flags ...string) *driver {
 	self, to := testkit.Must(os.Executable()), target{URL: c.url + "/mcp", Version: k.version}
 	d := &driver{childPID: filepath.Join(t.TempDir(), "pid")}
@@ -146,7 +146,7 @@ func (d *driver) stop() {
 	d.cmd.Wait()
 }
 
-// goDriverArgument is the first argument that makes this program run as the Go driver.
+// If goDriverArgument is this program's first argument, the program runs as the Go driver.
 const goDriverArgument = "go-driver"
 
 func runGoDriver(arg string) {

@@ -30,7 +30,7 @@ var (
 	typeScript = clients.Language{Name: "TypeScript", Find: clientenv.TypeScriptMCP}
 )
 
-// TestMain also runs as a node, as the Go driver, and as the waystation program.
+// TestMain lets the test binary also run as a node, as the Go driver, or as the waystation program.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == goDriverArgument {
 		runGoDriver(os.Args[2])
@@ -47,9 +47,9 @@ type cluster struct {
 	admin              *client.Client
 	python, typeScript *clientenv.Env
 
-	// url is the load balancer's address, with a path prefix. The balancer uses the nodes in turn, including nodes that are down.
+	// url is the load balancer's address, and includes a path prefix. The balancer uses the nodes in turn, including nodes that are down.
 	url string
-	// begun and ended count the POST requests to the load balancer.
+	// These counters record how many POST requests to the load balancer have begun, and how many have ended.
 	begun, ended atomic.Int64
 }
 
@@ -84,7 +84,7 @@ func startCluster(t *testing.T) *cluster {
 	return c
 }
 
-// newKey runs `key create` with flags, and returns the secret.
+// newKey runs `key create` with the given flags, and returns the new key's secret.
 func (c *cluster) newKey(t *testing.T, flags ...string) string {
 	return testkit.Must(c.Team.NewKey(t.Context(), flags...)).Key
 }

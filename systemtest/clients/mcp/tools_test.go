@@ -41,7 +41,7 @@ func TestOfficialClients(t *testing.T) {
 			testkit.Equal(t, "the tools that were called", callEveryTool(t, d, name), slices.Sorted(slices.Values(d.hello.Tools)))
 		})
 	}
-	// The current TypeScript client and the older Python client are left out, because they show only the HTTP status.
+	// Test only the clients that show the error's text. The current TypeScript client and the older Python client show only the HTTP status.
 	for _, k := range []kind{{"Go", newest, true}, {"TypeScript", "2025-11-25", true}, {"Python", newest, true}} {
 		t.Run(k.String()+" shows why a key is refused", func(t *testing.T) {
 			t.Parallel()
@@ -54,7 +54,7 @@ func TestOfficialClients(t *testing.T) {
 	}
 }
 
-// cancelTake tests cancelling a call with a client that keeps the cancelled request open. The call and its cancellation reach different nodes.
+// cancelTake cancels a "take" call, using a client that keeps the cancelled request open. The call and its cancellation reach different nodes.
 func cancelTake(t *testing.T, c *cluster, key string) {
 	testkit.Must(c.admin.CreateGroup(t.Context(), "later", client.GroupSettings{Repos: []string{"later"}}))
 	d := c.start(t, kind{"TypeScript", "2025-11-25", true}, key)

@@ -39,7 +39,8 @@ const (
 	nodeKilled      mishap = "at work while a node is killed"
 )
 
-// fault is a scheduled mishap. Once fault.due pieces have been taken, it affects the next agent that takes a piece over the fault's transport.
+// fault is a scheduled mishap. It becomes due once the agents have taken fault.due pieces of work. It then affects the
+// next agent that takes a piece and uses the transport that fault.overHTTP selects.
 type fault struct {
 	mishap
 	overHTTP bool
@@ -74,12 +75,12 @@ type trial struct {
 	key      string
 	nodeDown sync.Mutex
 	tasks    sync.WaitGroup
-	over     atomic.Bool // all pieces are settled
+	over     atomic.Bool // true once all pieces of work are settled
 
 	mu     sync.Mutex
 	faults []fault // the faults that have not started yet
 	takes  int
-	taker  map[piece]string // the name of the latest hold on each piece
+	taker  map[piece]string // for each piece of work, the name of its latest hold
 	holds  []hold           // the holds that have ended
 	late   int              // how many paused agents were refused when they tried to finish
 }
@@ -111,7 +112,7 @@ func TestTenClients(t *testing.T) {
 	t.Logf("%d pieces were taken %d times in %v, with %d faults", len(results), tr.takes, took.Round(time.Millisecond), len(plannedFaults()))
 }
 
-// startAgents returns once all agents are connected. They then begin together.
+// startAgents starts the agents, and returns once all are connected. The agents then begin to work at the same time.
 func (tr *trial) startAgents(ctx context.Context) {
 	var connected sync.WaitGroup
 	kinds := slices.DeleteFunc(everyKind(), func(k kind) bool { return k.language == "Go" && k.version != newest })
@@ -155,7 +156,7 @@ func (tr *trial) awaitResult(ctx context.Context, p piece) string {
 	}
 }
 
-// begin notes that an agent has taken a piece, and returns its hold and its mishap, if any.
+// begin records that an agent has taken a piece of work. It returns the agent's new hold, and the mishap to inject, or "" if none is due.
 func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -172,7 +173,8 @@ func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	return h, m
 }
 
-// mustYield reports whether the agent must pause because a fault for the other transport is overdue. Otherwise no piece might be left for that fault.
+// mustYield reports whether the agent must pause. It must pause while a fault is overdue for the agents of the other
+// transport. Otherwise it might take all remaining pieces of work, and that fault would never occur.
 func (tr *trial) mustYield(a *agent) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -199,7 +201,7 @@ func (tr *trial) killNode() {
 	}
 }
 
-// agent is the logic of one client. Its driver is replaced when it has been killed or has failed.
+// agent is the logic of one client. If its driver process is killed or fails, the agent starts a new driver.
 type agent struct {
 	*trial
 	kind
@@ -253,7 +255,7 @@ func (a *agent) workOnce(ctx context.Context) {
 	case killedInFinish:
 		h.finish = finishUnknown
 		a.driver.write("finish", finish)
-		cadence.Sleep(ctx, 2*time.Millisecond) // about as long as the call needs to reach a node
+		cadence.Sleep(ctx, 2*time.Millisecond) // wait about as long as the call needs to reach a node
 		a.restart()
 	case paused:
 		a.pauseUntilReplaced(ctx, &h)
@@ -277,7 +279,7 @@ func (a *agent) pauseUntilReplaced(ctx context.Context, h *hold) {
 	}
 }
 
-// finish repeats the call until it is accepted or refused as late.
+// finish calls the tool "finish" repeatedly, until the node accepts the call or answers that it is too late.
 func (a *agent) finish(ctx context.Context, h *hold, args arguments) {
 	for sent := time.Now(); ; {
 		switch r := a.call("finish", args); {

@@ -35,7 +35,7 @@ const (
 	finishAccepted
 )
 
-// verify returns the violated guarantees. The results map has an entry for each sent piece: its stored result, or "".
+// verify returns the violated guarantees. The second argument maps each sent piece of work to its stored result, or to "" if it has none.
 func verify(holds []hold, results map[piece]string) (faults []string) {
 	holds = slices.SortedFunc(slices.Values(holds), func(a, b hold) int { return a.from.Compare(b.from) })
 	for i, a := range holds {

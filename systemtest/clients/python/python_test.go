@@ -1,4 +1,4 @@
-// Package python_test runs the tests of client/python, and the conformance scripts with that client.
+// Package python_test runs the tests of client/python. It also runs the conformance scripts with that client.
 package python_test
 
 import (

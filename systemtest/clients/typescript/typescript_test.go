@@ -1,4 +1,4 @@
-// Package typescript_test runs the tests of client/typescript, and the conformance scripts with that client.
+// Package typescript_test runs the tests of client/typescript. It also runs the conformance scripts with that client.
 package typescript_test
 
 import (

@@ -19,7 +19,7 @@ const lifetimeHint = "From now, such as 90d, or never";
 // The command reads a provider's secret from a file, so that the secret stays out of the shell's history.
 const secretFlag = (secret: string) => ({ "secret-file": secret ? "secret.txt" : undefined });
 
-/** The namespace is empty for a key of the whole cluster. */
+/** A dialog that creates a key. If `namespace` is empty, the key is valid for the whole cluster. */
 export function NewKeyDialog({ namespace }: { namespace: string }) {
   const [form, setForm] = useState<GrantForm>({ name: "", allow: [], repos: "", groups: "", webhook: "", expires: "" });
   const [texts, setTexts] = useState<Texts>({});

@@ -19,7 +19,7 @@ export const permissions = {
   admin: "Everything, including keys",
 };
 
-/** Reports which restricting fields apply to the chosen permissions. No such field applies to a cluster-wide key. */
+/** Reports which form fields can restrict a key that has the chosen permissions. A cluster-wide key cannot be restricted. */
 export function narrowing({ allow }: GrantForm, cluster: boolean) {
   const narrow = !cluster && !allow.includes("admin");
   return {

@@ -1,4 +1,4 @@
-// The limits of namespaces and keys, as the texts of a form. An empty text means that the limit is not set.
+// Converts the limits of namespaces and keys to and from the texts of form fields. An empty text means that the limit is not set.
 import type { Body, Schemas } from "../../api/call";
 import { bytes, count, duration, parseDuration } from "../../lib/format";
 
@@ -42,7 +42,7 @@ export const tiers = ["small", "medium", "large", "unlimited"];
 
 const all = [...storageLimits, ...namespaceRates];
 
-/** Returns a limit's value in the API's form, or undefined if it is not set. */
+/** Returns a limit's value in the API's format, or undefined if it is not set. */
 export function valueOf(settings: Schemas["NamespaceSettings"], limit: Limit): string | undefined {
   const values: Texts | undefined = storageLimits.includes(limit) ? settings : settings.limits;
   const value = values?.[limit.field];

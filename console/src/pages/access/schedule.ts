@@ -64,7 +64,7 @@ export function definitionOf(form: ScheduleForm, old?: Schedule): Body<"UpdateSc
   return { cron: form.cron, time_zone: form["time-zone"], packet };
 }
 
-/** Returns the equivalent command, with flags only for the changed fields. */
+/** Returns the command that has the same effect as the form. The command has a flag for each changed field. */
 export function commandOf(form: ScheduleForm, old?: Schedule): Command {
   const before = formOf(old);
   const flags: Command["flags"] = {};

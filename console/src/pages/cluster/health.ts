@@ -40,7 +40,7 @@ export function partitionsOn({ partitions }: Cluster, { id, replicas }: ClusterN
   return partitions.every(({ leader }) => leader) ? listed : Math.max(listed, replicas);
 }
 
-/** Returns the number of voters per partition (1, 3 or 5) after the node is removed, or undefined if the number would not drop. */
+/** Returns how many voters (1, 3 or 5) each partition has after the node is removed. Returns undefined if the number does not drop. */
 export function votersWithout(cluster: Cluster, node: ClusterNode): number | undefined {
   const staying = cluster.nodes.filter((other) => other.id !== node.id && !other.drain_requested).length;
   const now = Math.max(0, ...cluster.partitions.map(({ voters }) => voters.length));

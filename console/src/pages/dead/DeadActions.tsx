@@ -54,7 +54,7 @@ export function DeadButton({
   );
 }
 
-/** Counts the matching dead letters, and then applies the action only to the counted ones. */
+/** A dialog that first counts the matching dead letters. The action then affects only the dead letters that were counted. */
 function DeadDialog({ action, group, scope: asked, counted = asked.letters?.length }: Props) {
   const { verb, past, effect } = words[action];
   const given = { ...noTally, count: counted ?? 0, until: asked.filter?.until ?? "" };

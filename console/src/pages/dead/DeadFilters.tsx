@@ -35,7 +35,7 @@ export function DeadFilters({ filter }: { filter: DeadFilter }) {
   );
 }
 
-/** The field shows the browser's time zone. The link has UTC, so that it means the same for everybody. */
+/** The field shows the time in the browser's time zone. The URL stores it in UTC, so that a link means the same for everybody. */
 function TimeField({ label, value = "", onChange }: { label: string; value: string | undefined; onChange: (value: string) => void }) {
   const local = Date.parse(value) ? dateTime(Date.parse(value)).replace(" ", "T").slice(0, -3) : "";
   const change = (typed: string) => onChange(Date.parse(typed) ? new Date(typed).toISOString() : "");

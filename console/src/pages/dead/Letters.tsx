@@ -15,7 +15,7 @@ import { DeadButton } from "./DeadActions";
 
 const lettersOnPage = 50;
 
-/** Shows one page of dead letters. With a filter on the error text, filling the page may take several requests. */
+/** Shows one page of dead letters. If they are filtered by error text, filling the page may take several requests. */
 export function Letters({ group, filter, cursor }: { group: string; filter: Filter; cursor: string }) {
   const steps = useSteps(
     { rows: [] as DeadLetter[], next: cursor },

@@ -17,7 +17,7 @@ const limits: Record<string, string> = {
   max_in_flight: "at its limit in flight",
 };
 
-/** Counts the waiting packets. It adds the packets that wait for a retry, because the API counts those as delayed. */
+/** Returns the number of waiting packets. This includes the packets that wait for a retry, which the API reports as delayed. */
 export function waitingOf({ counts }: Group): number | undefined {
   return counts && Number(counts.waiting) + Number(counts.backing_off ?? 0);
 }

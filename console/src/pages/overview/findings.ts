@@ -15,7 +15,7 @@ export function whereToMend(finding: Finding, readsDeadLetters: boolean): { labe
   return { label: "Open cluster", href: clusterRoute.link({ node }) };
 }
 
-/** Returns the names of a finding's subject, each with its kind, from the narrowest to the widest. */
+/** Returns the repository, group, namespace and node that a finding is about, as [kind, name] pairs. Empty names are skipped. */
 export function subjectOf({ namespace, group, repo_id, node }: Finding): [kind: string, name: string][] {
   const parts = { repository: repo_id, group, namespace: namespace === "default" && (group || repo_id) ? "" : namespace, node };
   return Object.entries(parts).flatMap(([kind, name]): [string, string][] => (name ? [[kind, name]] : []));

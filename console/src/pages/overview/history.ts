@@ -40,7 +40,7 @@ export function incomplete({ points }: FiguresAnswer): [number, number] | undefi
   return times.length > 0 ? [times[0]!, times.at(-1)!] : undefined;
 }
 
-/** Returns a title that says how long no packet has arrived. The history may be shorter than an hour, because a restart clears it. */
+/** Returns a title that says for how long no packet has arrived. The history may cover less than an hour, because a restart clears it. */
 export function quietTitle({ points: [first], now, step_ms }: FiguresAnswer): string {
   if (!first) return "No figures yet";
   const whole = Date.parse(now ?? "") - timeOf(first) >= hourMs - 2 * step_ms;

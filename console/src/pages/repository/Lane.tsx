@@ -37,7 +37,7 @@ function useLane({ repo, group, from, packet }: Params<typeof repositoryRoute>, 
   );
 }
 
-/** Shows a repository for one group: its status, its list of packets, and the details of the selected packet. */
+/** Shows a repository as one group sees it: the status, the list of packets, and the details of the selected packet. */
 export function LaneView({ about, ...params }: Params<typeof repositoryRoute> & { about: Repository }) {
   const { repo, from, packet } = params;
   const poll = useLane(params, about);

@@ -7,7 +7,7 @@ import type { PacketRef } from "../../services/repositories";
 import { TextView } from "../../viewers/TextView";
 import { noOutput, readOutput } from "./output";
 
-/** Follows the output while the tab is visible, and continues after the last event when a stream ends early. */
+/** Streams the live output while the tab is visible. If the stream ends early, a new stream resumes after the last received event. */
 function useOutput({ repo, group, sequence }: PacketRef) {
   const [output, setOutput] = useState(noOutput);
   const [error, setError] = useState<Error>();

@@ -22,14 +22,14 @@ interface Props {
   next: string | undefined;
 }
 
-/** For each reason, the labels of the status's `since` and `until` times. */
+/** Maps each reason to two labels: one for the time in `status.since`, and one for the time in `status.until`. */
 const timeWords: Record<string, [string, string]> = {
   leased: ["leased", "lease ends"],
   backoff: ["last failure", "next attempt"],
   delayed: ["sent", "due"],
 };
 
-/** Says why a group's packets move or wait, and offers the remedies. */
+/** Explains why a group's packets are moving or waiting, and offers remedies. */
 export function Why({ repo, cursor, next }: Props) {
   const { status } = cursor;
   const cause = causeOf(reasonOf(cursor, nodeNow()));

@@ -1,4 +1,4 @@
-// The words and remedies for each reason why packets wait (docs/reference/reasons.md), and for each cause of a stuck repository.
+// Labels and remedies for waiting packets and stuck repositories. docs/reference/reasons.md lists the reasons why packets wait.
 import type { Tone } from "../../components/Figures";
 import type { GroupCursor, LanePacket } from "../../services/repositories";
 
@@ -11,7 +11,7 @@ export interface Cause {
   advice?: string;
   /** The remedies to offer, with the most common remedy first. */
   remedies?: Remedy[];
-  /** The settings that the remedy "settings" offers. */
+  /** The group settings that the user can edit after choosing the remedy "settings". */
   settings?: string[];
 }
 
@@ -91,14 +91,14 @@ const causes = new Map<string, Cause>(
   } satisfies Record<string, Cause>),
 );
 
-/** Returns the description of a reason. An unknown reason, which a newer node may send, is shown by its name. */
+/** Returns the description of a reason. If the reason is unknown, for example because the node is newer, its name is shown instead. */
 export function causeOf(reason: string): Cause {
   return causes.get(reason) ?? { tone: "neutral", label: reason.replaceAll("_", " ") };
 }
 
 const longLeaseMs = 15 * 60_000;
 
-/** Returns the status's reason, except that a failing packet stays "failing" while it is tried again. */
+/** Returns the reason to display for a lane. If a packet has failed, the reason stays "failing" even while the packet is retried. */
 export function reasonOf({ status, attempts }: GroupCursor, now: number): string {
   const reason = status?.reason ?? "unknown";
   const failures = reason === "leased" ? attempts - 1 : ["ready", "workers_busy"].includes(reason) ? attempts : 0;

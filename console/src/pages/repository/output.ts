@@ -4,13 +4,13 @@ import { ApiError } from "../../api/errors";
 import { fromBase64 } from "../../lib/bytes";
 
 export interface Output {
-  /** The attempt that wrote the text; 0 before the first. */
+  /** The number of the attempt that wrote the text. It is 0 before the first attempt. */
   attempt: number;
   text: string;
   truncated: boolean;
   /** The packet's last state, once it is finished. */
   outcome?: string;
-  /** The id of the last event, after which a new stream continues. */
+  /** The id of the last received event. A new stream resumes after this event. */
   lastId: string;
 }
 

@@ -23,7 +23,7 @@ function useRepositories(query: Query<"SearchRepositories"> | false) {
 
 const maxIdBytes = 256;
 
-/** Searches repository names and packet ids in parallel. With an empty query it lists the repositories. */
+/** Searches repository names and packet ids in parallel. If the query is empty, it lists the repositories. */
 export function RepositoryMatches({ q }: { q: string }) {
   const names = useRepositories({ contains: q });
   const ids = useRepositories(q !== "" && can("LookupPacket") && new Blob([q]).size <= maxIdBytes && { packet_id: q });
