@@ -337,9 +337,9 @@ func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
 type HttpRoute_Body int32
 
 const (
-	// JSON has the fields of the request that are not in the URL. Only POST has a body.
+	// JSON is an object with those request fields that the URL does not set. Only POST requests have a body.
 	HttpRoute_JSON HttpRoute_Body = 0
-	// PACKET is a packet in JSON, or its raw content with the other fields in headers.
+	// PACKET is either a packet in JSON or the packet's raw content. For raw content, headers carry the other fields.
 	HttpRoute_PACKET HttpRoute_Body = 1
 	// WEBHOOK accepts any body. The request's headers and URL parameters are not checked.
 	HttpRoute_WEBHOOK HttpRoute_Body = 2
@@ -451,7 +451,7 @@ func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
 	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 1}
 }
 
-// Shown says when a response has a key.
+// Shown is the condition under which a JSON key appears in a response.
 type JsonField_Shown int32
 
 const (
@@ -461,7 +461,7 @@ const (
 	JsonField_ALWAYS            JsonField_Shown = 1
 	JsonField_IF_SET            JsonField_Shown = 2
 	JsonField_UNLESS_EMPTY      JsonField_Shown = 3
-	// OR_NULL is always shown, with null for an empty value.
+	// OR_NULL means that the key is always shown. An empty value is written as null.
 	JsonField_OR_NULL JsonField_Shown = 4
 	// NEVER means that the key is not shown in responses, and not accepted in a request's body.
 	JsonField_NEVER JsonField_Shown = 5
@@ -514,7 +514,7 @@ func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
 	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200, 0}
 }
 
-// Format is another way to write a value.
+// Format selects a JSON notation for a value, instead of the default notation.
 type JsonField_Format int32
 
 const (
@@ -674,18 +674,18 @@ type CodePacket struct {
 	// SentAs is the sender's spelling of the repository's name, if that differs from repo_id. The
 	// relay sets it, and ignores a value from the sender.
 	SentAs string `protobuf:"bytes,14,opt,name=sent_as,json=sentAs,proto3" json:"sent_as,omitempty"`
-	// Webhook makes the relay remember packet_id for at least four days, because the senders of webhooks
-	// retry for that long. The route for webhooks sets it.
+	// If `webhook` is true, the relay remembers packet_id for at least four days, because the senders of webhooks retry for
+	// that long. The HTTP route for webhooks sets this field.
 	Webhook bool `protobuf:"varint,15,opt,name=webhook,proto3" json:"webhook,omitempty"`
 	// Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1.
 	Cost uint32 `protobuf:"varint,16,opt,name=cost,proto3" json:"cost,omitempty"`
-	// Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the
-	// relay derives from packet_id. The receipt has that name. The repository is forgotten once the packet's
-	// id and results have expired. Such a packet has no position, and gets a random id if it has none.
+	// If `unordered` is true, the packet is stored in a repository of its own. That repository's name is repo_id plus a
+	// suffix derived from packet_id. The receipt has that name. The repository is forgotten once the packet's id and results
+	// have expired. Such a packet has no position, and gets a random id if it has none.
 	Unordered bool `protobuf:"varint,17,opt,name=unordered,proto3" json:"unordered,omitempty"`
 	// IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata.
 	IdByContent bool `protobuf:"varint,18,opt,name=id_by_content,json=idByContent,proto3" json:"id_by_content,omitempty"`
-	// Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The relay sets this field.
+	// Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from Settlement.next, it is the settled packet's depth plus 1.
 	Depth uint32 `protobuf:"varint,19,opt,name=depth,proto3" json:"depth,omitempty"`
 	// Origin is set only by mirrors. It names the original packet, as `CLUSTER/SEQUENCE`. A copy with a duplicate
 	// packet_id is still stored if its origin is later than the origin of the earlier copy.
@@ -1572,8 +1572,8 @@ type WorkRequest struct {
 	// workers can get the packets at once, and no attempt is charged. Return only leases without
 	// pending settlements, and only if WorkResponse.returnable is set.
 	Returns []*LeaseRef `protobuf:"bytes,6,rep,name=returns,proto3" json:"returns,omitempty"`
-	// BreakerOpenMs is sent with drain when the worker's circuit breaker opens. The worker will reconnect after this time.
-	// The value is used only in listings. Older nodes ignore this field.
+	// BreakerOpenMs is sent together with `drain` when the worker's circuit breaker opens. The worker will reconnect after
+	// this time. The value is used only in listings. Older nodes ignore this field.
 	BreakerOpenMs uint32 `protobuf:"varint,7,opt,name=breaker_open_ms,json=breakerOpenMs,proto3" json:"breaker_open_ms,omitempty"`
 	// Pulse shows only that the worker's process runs. The request's other fields are ignored. After a stream's first
 	// pulse, stall_ms applies only while pulses arrive. Send pulses only if the stream's response has the HTTP header
@@ -1721,8 +1721,8 @@ type WorkOpen struct {
 	// The lease keeps its token. This field requires large_leases, and older nodes ignore it.
 	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
 	// ReportsStarted promises that the worker sets Settlement.started whenever it gives back a packet that it has begun to
-	// process. Other packets that it releases, returns or leaves after a drain then do not count against the group's rate
-	// limit and budget. Older nodes ignore this field.
+	// process. If the worker releases or returns any other packet, or leaves it after a drain, that packet does not count
+	// against the group's rate limit and budget. Older nodes ignore this field.
 	ReportsStarted bool `protobuf:"varint,46,opt,name=reports_started,json=reportsStarted,proto3" json:"reports_started,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2019,7 +2019,7 @@ type Delivery struct {
 	// Extra is true if the packet does not use the worker's credit. Only a worker that has set WorkOpen.extra_packets gets
 	// such packets. They come first in a new lease, and first among packets that are added to a lease.
 	Extra bool `protobuf:"varint,12,opt,name=extra,proto3" json:"extra,omitempty"`
-	// Superseded counts the packets that this one replaces: see GroupSettings.newest_by.
+	// Superseded is the number of packets that this packet replaces: see GroupSettings.newest_by.
 	Superseded uint64 `protobuf:"varint,13,opt,name=superseded,proto3" json:"superseded,omitempty"`
 	// SupersededMetadata is the metadata of the oldest packet that this packet replaces.
 	SupersededMetadata map[string]string `protobuf:"bytes,14,rep,name=superseded_metadata,json=supersededMetadata,proto3" json:"superseded_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -2174,16 +2174,16 @@ type Settlement struct {
 	// Cost is the amount of the group's budget that the attempt really used. The difference from the packet's
 	// cost is charged or refunded.
 	Cost *uint32 `protobuf:"varint,9,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
-	// HoldGroup, with RETRY, stops all deliveries of the group for retry_after_ms (by default, for the group's
+	// HoldGroup applies only to RETRY. It stops all deliveries of the group for retry_after_ms (by default, for the group's
 	// backoff_base). Delivery then resumes gradually, starting with one trial packet. No attempt is charged.
 	HoldGroup bool `protobuf:"varint,10,opt,name=hold_group,json=holdGroup,proto3" json:"hold_group,omitempty"`
-	// Next, with DONE, has up to 16 packets that are published to the same repository, if and only if the
-	// settlement takes effect. They have no position, and their repo_id may be empty. A packet of depth 16
-	// cannot have next packets: it becomes a dead letter instead.
+	// The field `next` applies only to DONE. It has up to 16 packets. They are published to the same repository, if and only
+	// if the settlement takes effect. They have no position, and their repo_id may be empty. A packet of depth 16 cannot
+	// have next packets: it becomes a dead letter instead.
 	Next []*CodePacket `protobuf:"bytes,11,rep,name=next,proto3" json:"next,omitempty"`
-	// Started, with RELEASE or RETRY, says whether work on the packet had begun. If false, this packet and the rest of its
-	// lease do not count against the group's rate limit and budget (from feature level 13). For RETRY, the default is
-	// true. For RELEASE, the default is false, except on a stream without WorkOpen.reports_started.
+	// Started applies to RELEASE and RETRY, and says whether work on the packet had begun. If it is false, this packet and the
+	// rest of its lease do not count against the group's rate limit and budget (from feature level 13). For RETRY, the default
+	// is true. For RELEASE, the default is false, except on a stream that was opened without WorkOpen.reports_started.
 	Started       *bool `protobuf:"varint,12,opt,name=started,proto3,oneof" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3216,8 +3216,8 @@ type WriteOutputRequest struct {
 	RepoId     string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Sequence   uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	LeaseToken uint64 `protobuf:"varint,4,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
-	// Offset is the number of bytes that were written before under this lease. Bytes that the relay has
-	// already are ignored, so a write may be repeated.
+	// Offset is the number of bytes that the worker has already written under this lease. A write may be repeated, because
+	// the relay ignores bytes that it has already stored.
 	Offset uint64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Data has at most 256 KiB.
 	Data          []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
@@ -3299,7 +3299,7 @@ func (x *WriteOutputRequest) GetData() []byte {
 
 type WriteOutputResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Size is the number of bytes that are stored: the offset of the next write.
+	// Size is the number of bytes stored so far. Use it as the offset of the next write.
 	Size uint64 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
 	// Truncated is true once the output has reached its limit of 1 MiB. Further bytes are dropped.
 	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
@@ -3456,10 +3456,10 @@ func (x *ReadOutputRequest) GetWaitMs() uint32 {
 
 type ReadOutputResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Run identifies one attempt's output; 0 if there is none. If it differs from the requested run, the data starts at
-	// the first byte, and the reader should discard the earlier output.
+	// Run identifies one attempt's output, and is 0 if there is no output. If it differs from the requested run, the data
+	// starts at the first byte, and the reader should discard the earlier output.
 	Run uint64 `protobuf:"varint,1,opt,name=run,proto3" json:"run,omitempty"`
-	// Attempt is as in Delivery. The number repeats if the previous attempt did not count against the limit.
+	// Attempt is the attempt's number, as in Delivery. A number is used again if the previous attempt did not count against the limit.
 	Attempt uint32 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Data    []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	// Offset is the position in the run's output at which the returned data ends.
@@ -3565,7 +3565,7 @@ func (x *ReadOutputResponse) GetSequence() uint64 {
 // AttemptEvent marks the start of an attempt's live output.
 type AttemptEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Attempt is as in Delivery. The number repeats if the previous attempt did not count against the limit.
+	// Attempt is the attempt's number, as in Delivery. A number is used again if the previous attempt did not count against the limit.
 	Attempt uint32 `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Run identifies the attempt's output. It increases with each attempt.
 	Run           uint64 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
@@ -3738,7 +3738,7 @@ type LookupPacketRequest struct {
 	OrSequence bool `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	// Group, if set, limits the response to this group.
 	Group string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
-	// Preview, if set, requests only this many bytes of the decompressed content and of each result. It is at most 8,388,608.
+	// If `preview` is set, only this many bytes of the decompressed content and of each result are returned. The maximum is 8,388,608.
 	Preview       uint32 `protobuf:"varint,6,opt,name=preview,proto3" json:"preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3898,7 +3898,7 @@ func (x *LookupPacketResponse) GetPreview() *ContentPreview {
 // ContentPreview is the beginning of a packet's content.
 type ContentPreview struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Data is decompressed, unless error is set.
+	// Data is the start of the content. It is decompressed, unless `error` is set.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	// Truncated is true if the content is longer than the preview.
 	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
@@ -4041,7 +4041,7 @@ type PacketState struct {
 	Result    []byte `protobuf:"bytes,6,opt,name=result,proto3" json:"result,omitempty"`
 	// SupersededBy is as in PacketResult.
 	SupersededBy uint64 `protobuf:"varint,7,opt,name=superseded_by,json=supersededBy,proto3" json:"superseded_by,omitempty"`
-	// Failures are as in DeadLetter, while the packet is unsettled or dead. Only a request with preview gets them.
+	// Failures lists the failed attempts, as in DeadLetter. It is set only if the packet is unsettled or dead, and the request sets `preview`.
 	Failures []*Failure `protobuf:"bytes,8,rep,name=failures,proto3" json:"failures,omitempty"`
 	// ResultBytes is the size of the whole result. It is set only if the result was shortened for a preview.
 	ResultBytes   uint32 `protobuf:"varint,9,opt,name=result_bytes,json=resultBytes,proto3" json:"result_bytes,omitempty"`
@@ -4144,11 +4144,11 @@ func (x *PacketState) GetResultBytes() uint32 {
 
 type ReadLaneRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group is optional. Without a group, stored packets have the state "waiting", and all other packets "passed".
+	// Group is optional. If it is empty, stored packets have the state "waiting", and all other packets have the state "passed".
 	Group  string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	RepoId string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// From is the first sequence to return. With 0, the page starts shortly before the group's next packet. If there is no
-	// next packet, the page ends with the newest packet.
+	// The field `from` is the first sequence to return. If it is 0, the page starts shortly before the group's next packet.
+	// If there is no next packet, the page ends with the newest packet.
 	From uint64 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	// Limit is the page size: at most 200; 0 means 50.
 	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -4220,9 +4220,9 @@ type ReadLaneResponse struct {
 	Packets []*LanePacket `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
 	// Head is the sequence of the repository's newest packet.
 	Head uint64 `protobuf:"varint,2,opt,name=head,proto3" json:"head,omitempty"`
-	// Next is the packet that is leased, blocks the lane or will be delivered first; 0 if there is none.
+	// The field `next` is the sequence of the packet that is leased, blocks the lane, or will be delivered first. It is 0 if there is none.
 	Next uint64 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
-	// Now is the cluster's current time. The packets' times use the same clock.
+	// The field `now` is the cluster's current time. The packets' times use the same clock.
 	Now *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=now,proto3" json:"now,omitempty"`
 	// Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such page.
 	Earlier       uint64 `protobuf:"varint,5,opt,name=earlier,proto3" json:"earlier,omitempty"`
@@ -4303,15 +4303,15 @@ func (x *ReadLaneResponse) GetLater() uint64 {
 	return 0
 }
 
-// LanePacket is a packet's state in one group. The fields from priority to kind are set only if stored is true.
+// LanePacket is a packet's state in one group. The fields from `priority` to `kind` are set only if `stored` is true.
 type LanePacket struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken, passed.
-	// Not_taken means that the group's filter excludes the packet. Passed means that the packet is either done or
-	// was never meant for this group. A packet that is no longer stored is done once its other records have expired.
+	// State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken, passed. Not_taken
+	// means that the group's filter excludes the packet. Passed means that the packet is either done or was never meant for
+	// this group. A packet that is no longer stored is shown as done once its other records have expired.
 	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	// Reason is delay, debounce or backoff for a delayed packet, and otherwise as in PacketResult.
+	// Reason is "delay", "debounce" or "backoff" if the packet is delayed. Otherwise it has the same meaning as in PacketResult.
 	Reason   string   `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	Stored   bool     `protobuf:"varint,4,opt,name=stored,proto3" json:"stored,omitempty"`
 	Priority Priority `protobuf:"varint,5,opt,name=priority,proto3,enum=waystation.v1.Priority" json:"priority,omitempty"`
@@ -4321,13 +4321,13 @@ type LanePacket struct {
 	// PacketID and kind are left out for large packets.
 	PacketId string `protobuf:"bytes,8,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	Kind     string `protobuf:"bytes,9,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Until is when the delay or the lease ends.
+	// The field `until` is the time at which the delay or the lease ends.
 	Until *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=until,proto3" json:"until,omitempty"`
 	// Worker names the worker that holds the lease. For a dead letter, it names the worker of the last attempt.
 	Worker    string `protobuf:"bytes,11,opt,name=worker,proto3" json:"worker,omitempty"`
 	Attempts  uint32 `protobuf:"varint,12,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,13,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
-	// Blocks is true for the dead letter that blocks the lane.
+	// The field `blocks` is true if this packet is a dead letter that blocks the lane.
 	Blocks bool `protobuf:"varint,14,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	// Successor is the sequence of the packet that superseded this packet. For a redriven packet, it is the new sequence.
 	Successor uint64 `protobuf:"varint,15,opt,name=successor,proto3" json:"successor,omitempty"`
@@ -4482,13 +4482,13 @@ func (x *LanePacket) GetFirstSequence() uint64 {
 // SearchRepositoriesRequest selects the repositories that meet all its conditions.
 type SearchRepositoriesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Prefix selects names that begin with this text, case-sensitively. No other condition makes the search faster.
+	// If `prefix` is set, only names that begin with it match. Case matters. This is the only condition that makes the search faster.
 	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// Contains selects names that contain this text. Case is ignored.
+	// If `contains` is set, only names that contain this text match. Case is ignored.
 	Contains string `protobuf:"bytes,2,opt,name=contains,proto3" json:"contains,omitempty"`
-	// PacketID is the id of a packet that waits, or was accepted within the dedup window. It needs the permission read.
+	// PacketID finds a packet by its id, if the packet still waits or was accepted within the dedup window. This needs the `read` permission.
 	PacketId string `protobuf:"bytes,3,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
-	// Limit is the most matches to return: at most 1,000; 0 means 100.
+	// Limit is the maximum number of matches to return: at most 1,000; 0 means 100.
 	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	Cursor        string `protobuf:"bytes,5,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4563,7 +4563,7 @@ func (x *SearchRepositoriesRequest) GetCursor() string {
 type SearchRepositoriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Repos []*RepositoryMatch     `protobuf:"bytes,1,rep,name=repos,proto3" json:"repos,omitempty"`
-	// Cursor continues the search. It is empty at the end.
+	// Cursor is the value to pass in the next request to continue the search. It is empty when the search is complete.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Unanswered lists the partitions that this call could not search.
 	Unanswered    []uint32 `protobuf:"varint,3,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -4696,9 +4696,9 @@ func (x *RepositoryMatch) GetSequence() uint64 {
 type SearchPacketsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	// Text has 1 to 256 bytes of UTF-8. Case is ignored.
+	// Text is the text to search for. It must be 1 to 256 bytes of UTF-8. Case is ignored.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// Limit is the most matches to return: at most 1,000; 0 means 100.
+	// Limit is the maximum number of matches to return: at most 1,000; 0 means 100.
 	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	Cursor        string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4766,15 +4766,15 @@ func (x *SearchPacketsRequest) GetCursor() string {
 type SearchPacketsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Packets []*PacketMatch         `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
-	// Cursor continues the search. It is empty at the end.
+	// Cursor is the value to pass in the next request to continue the search. It is empty when the search is complete.
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Through is the last sequence searched so far. Head is the sequence of the repository's newest packet.
+	// The field `through` is the last sequence searched so far. The field `head` is the sequence of the repository's newest packet.
 	Through uint64 `protobuf:"varint,3,opt,name=through,proto3" json:"through,omitempty"`
 	Head    uint64 `protobuf:"varint,4,opt,name=head,proto3" json:"head,omitempty"`
-	// Searched counts the packets that this call has searched.
+	// Searched is the number of packets that this call has searched.
 	Searched uint32 `protobuf:"varint,5,opt,name=searched,proto3" json:"searched,omitempty"`
-	// Incomplete counts the packets that were searched only in part, because their content is damaged, or larger than 64
-	// MiB when decompressed.
+	// Incomplete is the number of packets that were searched only in part, because their content is damaged, or larger than
+	// 64 MiB when decompressed.
 	Incomplete    uint32 `protobuf:"varint,6,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4858,9 +4858,9 @@ type PacketMatch struct {
 	Sequence   uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	PacketId   string                 `protobuf:"bytes,2,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	AcceptedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
-	// Field is one of packet_id, kind, metadata, content. A pair of the metadata is searched as key=value.
+	// Field says where the text was found: packet_id, kind, metadata or content. Each metadata entry is searched in the form key=value.
 	Field string `protobuf:"bytes,4,opt,name=field,proto3" json:"field,omitempty"`
-	// Before, match and after are an excerpt, in which U+FFFD replaces invalid UTF-8.
+	// Before, match and after are the three parts of an excerpt around the text that was found. Invalid UTF-8 is replaced with U+FFFD.
 	Before        string `protobuf:"bytes,5,opt,name=before,proto3" json:"before,omitempty"`
 	Match         string `protobuf:"bytes,6,opt,name=match,proto3" json:"match,omitempty"`
 	After         string `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`
@@ -5024,8 +5024,8 @@ type ReadPacketsResponse struct {
 	Packets []*StoredPacket        `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
 	// Head is the sequence of the repository's newest packet.
 	Head uint64 `protobuf:"varint,2,opt,name=head,proto3" json:"head,omitempty"`
-	// NamespaceID changes when the namespace is deleted and created again, and its sequences start
-	// anew. It is 0 in the default namespace, and from older nodes.
+	// NamespaceID changes when the namespace is deleted and created again, and its sequences start anew. It is 0 for the
+	// default namespace. Older nodes always send 0.
 	NamespaceId   uint32 `protobuf:"varint,3,opt,name=namespace_id,json=namespaceId,proto3" json:"namespace_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5836,11 +5836,11 @@ type ListDeadLettersRequest struct {
 	// Packets includes the packets themselves. A page may then be shorter than limit, if they are
 	// large.
 	Packets bool `protobuf:"varint,8,opt,name=packets,proto3" json:"packets,omitempty"`
-	// ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be short or empty
-	// although it has a cursor.
+	// ErrorGroup and error_text are as in CountDeadLettersRequest. If either is set, a page may be short or empty even
+	// though it has a cursor.
 	ErrorGroup string `protobuf:"bytes,9,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	ErrorText  string `protobuf:"bytes,10,opt,name=error_text,json=errorText,proto3" json:"error_text,omitempty"`
-	// Export makes the response use the field `lines` instead of the field `dead`.
+	// If `export` is true, the dead letters are returned in the field `lines` instead of the field `dead`.
 	Export        bool `protobuf:"varint,11,opt,name=export,proto3" json:"export,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5960,7 +5960,7 @@ type ListDeadLettersResponse struct {
 	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Lines has the page's dead letters with their contents, as `dead export` writes them.
 	Lines string `protobuf:"bytes,3,opt,name=lines,proto3" json:"lines,omitempty"`
-	// Missing counts the dead letters that were not exported, because their contents are no longer stored.
+	// Missing is the number of dead letters that were not exported, because their contents are no longer stored.
 	Missing       uint32 `protobuf:"varint,4,opt,name=missing,proto3" json:"missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6134,14 +6134,14 @@ type CountDeadLettersResponse struct {
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	// ErrorGroups has the largest error groups that this call has found: at most 100, largest first.
 	ErrorGroups []*ErrorGroup `protobuf:"bytes,2,rep,name=error_groups,json=errorGroups,proto3" json:"error_groups,omitempty"`
-	// Until is the same in all responses of one count. Pass it to a redrive, a discard or a list to exclude the packets
-	// that became dead letters after the count began.
+	// The time `until` is the same in all responses of one count. Pass it to a redrive, a discard or a list to exclude the
+	// packets that became dead letters after the count began.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// Cursor continues the count in the next call. It is empty when the count is complete.
 	Cursor string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Examined counts the dead letters that this call has examined.
+	// Examined is the number of dead letters that this call has examined.
 	Examined uint64 `protobuf:"varint,5,opt,name=examined,proto3" json:"examined,omitempty"`
-	// Unanswered lists the partitions whose dead letters are missing.
+	// Unanswered lists the partitions that did not answer. Their dead letters are missing from the counts.
 	Unanswered    []uint32 `protobuf:"varint,6,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6219,7 +6219,7 @@ func (x *CountDeadLettersResponse) GetUnanswered() []uint32 {
 	return nil
 }
 
-// ErrorGroup is the dead letters with the same reason whose last errors differ only in numbers and ids.
+// ErrorGroup describes a set of similar dead letters. They have the same reason, and their last errors differ only in numbers and ids.
 type ErrorGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ID depends only on reason and pattern.
@@ -6617,8 +6617,8 @@ type RedriveDeadLettersRequest struct {
 	RepoId string `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	// Sequence selects one dead letter of repo_id; 0 selects all.
 	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Reason selects dead letters with this reason; empty selects all. Over gRPC, put "+" before it if and only
-	// if you set error_group, error_text or letters: older nodes then refuse the request instead of ignoring them.
+	// If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+" before it if and only if you set
+	// error_group, error_text or `letters`. The "+" makes older nodes refuse the request instead of ignoring those fields.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Rate limits the redrives per second; 0 means no limit.
 	Rate uint32 `protobuf:"varint,5,opt,name=rate,proto3" json:"rate,omitempty"`
@@ -6633,7 +6633,7 @@ type RedriveDeadLettersRequest struct {
 	// ErrorGroup and error_text are as in CountDeadLettersRequest.
 	ErrorGroup string `protobuf:"bytes,10,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	ErrorText  string `protobuf:"bytes,11,opt,name=error_text,json=errorText,proto3" json:"error_text,omitempty"`
-	// Letters selects up to 1,000 dead letters by name, instead of repo_id, sequence, limit and cursor.
+	// Letters lists up to 1,000 individual dead letters to select. Use it instead of repo_id, sequence, limit and cursor.
 	Letters       []*DeadLetterRef `protobuf:"bytes,12,rep,name=letters,proto3" json:"letters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7020,7 +7020,7 @@ type GroupSettings struct {
 	MaxBatch *uint32 `protobuf:"varint,6,opt,name=max_batch,json=maxBatch,proto3,oneof" json:"max_batch,omitempty"`
 	// OrderPolicy is the effect of a dead letter on the later packets of its repository.
 	OrderPolicy *string `protobuf:"bytes,7,opt,name=order_policy,json=orderPolicy,proto3,oneof" json:"order_policy,omitempty"`
-	// TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a
+	// TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from the time when a
 	// packet may first be delivered. Expired packets become dead letters of this group.
 	TimeToLive *durationpb.Duration `protobuf:"bytes,8,opt,name=time_to_live,json=timeToLive,proto3" json:"time_to_live,omitempty"`
 	// Strategy chooses which waiting worker gets a repository's packets.
@@ -7043,14 +7043,14 @@ type GroupSettings struct {
 	// empty string removes the variant. While none of its workers is connected, the other workers get
 	// all repositories.
 	Variant *string `protobuf:"bytes,30,opt,name=variant,proto3,oneof" json:"variant,omitempty"`
-	// VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are chosen
-	// by name, so raising the share only adds repositories.
+	// VariantShare is the variant's share of the repositories. The value is in hundredths of a percent, up to 10,000.
+	// Repositories are chosen by name, so raising the share only adds repositories.
 	VariantShare *uint32 `protobuf:"varint,31,opt,name=variant_share,json=variantShare,proto3,oneof" json:"variant_share,omitempty"`
 	// VariantMatch has the form name=value. A repository moves to the variant with its first packet
 	// that has this metadata. Empty matches nothing.
 	VariantMatch *string `protobuf:"bytes,32,opt,name=variant_match,json=variantMatch,proto3,oneof" json:"variant_match,omitempty"`
-	// VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is in
-	// hundredths of a percent of the settlements; 0 means never.
+	// VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements are failures.
+	// The value is in hundredths of a percent, up to 10,000. If it is 0, failures never stop the variant.
 	VariantMaxFailures *uint32 `protobuf:"varint,33,opt,name=variant_max_failures,json=variantMaxFailures,proto3,oneof" json:"variant_max_failures,omitempty"`
 	// VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only.
 	// Changing one of the variant's settings restarts the variant.
@@ -7062,19 +7062,19 @@ type GroupSettings struct {
 	Kinds []string `protobuf:"bytes,41,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	// Paused stops new leases. Packets go on arriving for the group, and open leases can be settled.
 	Paused *bool `protobuf:"varint,42,opt,name=paused,proto3,oneof" json:"paused,omitempty"`
-	// NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
-	// repository has the same value. Empty delivers every packet.
+	// NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository has the same
+	// value. If this setting is empty, every packet is delivered.
 	NewestBy *string `protobuf:"bytes,50,opt,name=newest_by,json=newestBy,proto3,oneof" json:"newest_by,omitempty"`
 	// Debounce delays a packet until no later packet with the same newest_by value has arrived for this long.
 	Debounce *durationpb.Duration `protobuf:"bytes,51,opt,name=debounce,proto3" json:"debounce,omitempty"`
 	// DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no limit.
 	DebounceMax *durationpb.Duration `protobuf:"bytes,52,opt,name=debounce_max,json=debounceMax,proto3" json:"debounce_max,omitempty"`
-	// StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged.
+	// If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no attempt is charged.
 	StopSuperseded *bool `protobuf:"varint,53,opt,name=stop_superseded,json=stopSuperseded,proto3,oneof" json:"stop_superseded,omitempty"`
 	// RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
 	RatePeriod *durationpb.Duration `protobuf:"bytes,54,opt,name=rate_period,json=ratePeriod,proto3" json:"rate_period,omitempty"`
-	// Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit.
-	// It is set like rate_limit.
+	// Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no limit. It is set
+	// like rate_limit.
 	Budget *uint32 `protobuf:"varint,55,opt,name=budget,proto3,oneof" json:"budget,omitempty"`
 	// BudgetPeriod is the period of the budget. It takes the same values as rate_period.
 	BudgetPeriod *durationpb.Duration `protobuf:"bytes,56,opt,name=budget_period,json=budgetPeriod,proto3" json:"budget_period,omitempty"`
@@ -7332,7 +7332,7 @@ type Group struct {
 	Settings *GroupSettings `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`
 	// Counts is set by ListGroups, if requested.
 	Counts *GroupCounts `protobuf:"bytes,4,opt,name=counts,proto3" json:"counts,omitempty"`
-	// Flow is set in a page of ListGroups, and by GetGroupHistory.
+	// Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested.
 	Flow          *GroupFlow `protobuf:"bytes,5,opt,name=flow,proto3" json:"flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7427,9 +7427,9 @@ type GroupCounts struct {
 	LimitedBy string `protobuf:"bytes,9,opt,name=limited_by,json=limitedBy,proto3" json:"limited_by,omitempty"`
 	// HeldUntil is the end of a hold of the whole group: see Settlement.hold_group.
 	HeldUntil *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
-	// Debounced counts the delayed packets whose repository waits for the group's debounce.
+	// Debounced is the number of packets that are delayed because their repository waits for the group's debounce time.
 	Debounced uint64 `protobuf:"varint,11,opt,name=debounced,proto3" json:"debounced,omitempty"`
-	// BackingOff counts the delayed packets whose repository waits for a retry.
+	// BackingOff is the number of packets that are delayed because their repository waits for a retry.
 	BackingOff    uint64 `protobuf:"varint,12,opt,name=backing_off,json=backingOff,proto3" json:"backing_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7549,7 +7549,7 @@ func (x *GroupCounts) GetBackingOff() uint64 {
 	return 0
 }
 
-// GroupFlow says whether a group keeps up. Its rates are means of the last minute, over all partitions.
+// GroupFlow says whether a group keeps up with the arriving packets. Its rates cover all partitions, and are averaged over the last minute.
 type GroupFlow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// State is one of these:
@@ -7561,7 +7561,7 @@ type GroupFlow struct {
 	// unknown: rates or counts are missing.
 	// Packets that are backing off count as waiting here.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up.
+	// CatchUp is the time until no packet waits, at the present rates. It is set only if the state is catching_up.
 	CatchUp *durationpb.Duration `protobuf:"bytes,2,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
 	// Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's leader was
 	// missing, did not answer, or ran an older version.
@@ -7658,14 +7658,14 @@ func (x *GroupFlow) GetForecast() float64 {
 	return 0
 }
 
-// GroupRates are in packets per second.
+// GroupRates has a group's rates, in packets per second.
 type GroupRates struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Arrived counts the accepted packets that the group takes.
+	// Arrived is the rate of accepted packets that the group takes.
 	Arrived float64 `protobuf:"fixed64,1,opt,name=arrived,proto3" json:"arrived,omitempty"`
-	// Done counts the packets that were settled as done.
+	// Done is the rate at which packets are settled as done.
 	Done float64 `protobuf:"fixed64,2,opt,name=done,proto3" json:"done,omitempty"`
-	// Failed counts failed attempts and expired leases.
+	// Failed is the rate of failed attempts and expired leases.
 	Failed float64 `protobuf:"fixed64,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	// Growth is the change in the number of unsettled packets, from any cause. It is negative while the backlog shrinks.
 	Growth float64 `protobuf:"fixed64,4,opt,name=growth,proto3" json:"growth,omitempty"`
@@ -7747,7 +7747,7 @@ type VariantFlow struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Workers counts the healthy workers.
 	Workers uint32 `protobuf:"varint,2,opt,name=workers,proto3" json:"workers,omitempty"`
-	// Rates has only done, failed and packet_seconds.
+	// In `rates`, only the fields `done`, `failed` and `packet_seconds` are set.
 	Rates         *GroupRates `protobuf:"bytes,3,opt,name=rates,proto3" json:"rates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7851,8 +7851,8 @@ func (x *GetGroupHistoryRequest) GetGroup() string {
 type GetGroupHistoryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Minutes has the last hour, oldest first, and ends with the minute in progress. A minute that was not
-	// measured is missing.
+	// Minutes has one element for each minute of the last hour that was measured, oldest first. The list ends with the
+	// current minute.
 	Minutes []*GroupMinute `protobuf:"bytes,2,rep,name=minutes,proto3" json:"minutes,omitempty"`
 	// Forecast covers ten minutes, starting with the current minute. It is empty if group.flow.forecast is absent.
 	Forecast []*ForecastMinute `protobuf:"bytes,3,rep,name=forecast,proto3" json:"forecast,omitempty"`
@@ -7920,16 +7920,16 @@ func (x *GetGroupHistoryResponse) GetUnanswered() []uint32 {
 	return nil
 }
 
-// GroupMinute has a group's means over one minute.
+// GroupMinute has a group's figures, averaged over one minute.
 type GroupMinute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At is the start of the minute.
+	// The field `at` is the start of the minute.
 	At *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	// Arrived, done and failed are as in GroupRates.
 	Arrived float64 `protobuf:"fixed64,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	Done    float64 `protobuf:"fixed64,3,opt,name=done,proto3" json:"done,omitempty"`
 	Failed  float64 `protobuf:"fixed64,4,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Unsettled counts the packets that waited, were delayed or were in flight.
+	// Unsettled is the number of packets that waited, were delayed or were in flight.
 	Unsettled float64 `protobuf:"fixed64,5,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
 	// Demand is the number of repositories that would have been processed at once, given enough workers. It is absent for
 	// the current minute, while the group is paused, and until workers have finished some packets.
@@ -8013,7 +8013,7 @@ func (x *GroupMinute) GetDemand() float64 {
 // ForecastMinute is the expected demand of one minute.
 type ForecastMinute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At is the start of the minute.
+	// The field `at` is the start of the minute.
 	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Demand        float64                `protobuf:"fixed64,2,opt,name=demand,proto3" json:"demand,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -8272,7 +8272,7 @@ type Resumed struct {
 	PauseEnded bool `protobuf:"varint,1,opt,name=pause_ended,json=pauseEnded,proto3" json:"pause_ended,omitempty"`
 	// HoldEnded is true if the group was held, or was starting gradually after a hold.
 	HoldEnded bool `protobuf:"varint,2,opt,name=hold_ended,json=holdEnded,proto3" json:"hold_ended,omitempty"`
-	// HeldUntil is when the group's hold expires. It is set if the hold could not be ended, which needs feature level 13.
+	// HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold needs feature level 13.
 	HeldUntil     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8413,15 +8413,15 @@ type ListGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Counts also requests each group's counts, for which all partitions are asked.
 	Counts bool `protobuf:"varint,1,opt,name=counts,proto3" json:"counts,omitempty"`
-	// By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind". With "behind", groups that
-	// are stalled or falling behind come first, sorted by their oldest packet. The groups that need longest to catch up
-	// follow. A key with only the read permission gets a page sorted by name, without counts and flow.
+	// The field `by` is the sort order: "name" (the default), "dead" (most dead letters first) or "behind". With "behind",
+	// groups that are stalled or falling behind come first, sorted by their oldest packet. The groups that need longest to
+	// catch up follow. A key with only the read permission gets a page sorted by name, without counts and flow.
 	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
-	// Contains selects the groups that have this text in their names. Case is ignored.
+	// If `contains` is set, only groups whose names contain this text are returned. Case is ignored.
 	Contains string `protobuf:"bytes,3,opt,name=contains,proto3" json:"contains,omitempty"`
 	// Limit is the page size: at most 1,000; 0 means 100.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Offset is the number of groups before the page.
+	// Offset is the number of groups to skip before the page begins.
 	Offset        uint32 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8495,7 +8495,7 @@ func (x *ListGroupsRequest) GetOffset() uint32 {
 type ListGroupsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []*Group               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	// Total counts the matching groups on all pages. It is set only if a page was requested.
+	// Total is the number of matching groups on all pages. It is set only if a page was requested.
 	Total *uint32 `protobuf:"varint,3,opt,name=total,proto3,oneof" json:"total,omitempty"`
 	// Unanswered lists the partitions that are missing from the counts.
 	Unanswered    []uint32 `protobuf:"varint,2,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -9032,7 +9032,7 @@ func (x *RepositorySummary) GetLastMinute() uint64 {
 type ListStuckRepositoriesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Limit is the most repositories to return: at most 100; 0 means 20.
+	// Limit is the maximum number of repositories to return: at most 100; 0 means 20.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9086,7 +9086,7 @@ type ListStuckRepositoriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Repos is sorted oldest first. Repositories that only lack a worker come last.
 	Repos []*StuckRepository `protobuf:"bytes,1,rep,name=repos,proto3" json:"repos,omitempty"`
-	// More is true if there may be more stuck repositories than are listed.
+	// The field `more` is true if there may be more stuck repositories than are listed.
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// Unanswered lists the partitions whose repositories are missing.
 	Unanswered    []uint32 `protobuf:"varint,3,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
@@ -9145,18 +9145,18 @@ func (x *ListStuckRepositoriesResponse) GetUnanswered() []uint32 {
 	return nil
 }
 
-// StuckRepository is a repository whose packets a group does not finish unless somebody acts.
+// StuckRepository describes a repository in which a group makes no progress unless somebody acts.
 type StuckRepository struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	RepoId string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	// Cause is stopped, blocked, parked, failing, delayed, long_lease or no_worker. Unlike the status's reason, it
 	// stays the same while a failing packet is tried again.
 	Cause string `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
-	// Since is when the repository got stuck; absent if that is unknown.
+	// The field `since` is the time at which the repository got stuck. It is absent if that time is unknown.
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
-	// Sequence is the packet that holds up the others, or the first dead letter; 0 if there is none.
+	// Sequence identifies the packet that holds up the later packets, or the first dead letter. It is 0 if there is no such packet.
 	Sequence uint64 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Waiting counts the unsettled or parked packets. If waiting_capped is true, the real number may be higher.
+	// Waiting is the number of unsettled or parked packets. If waiting_capped is true, the real number may be higher.
 	Waiting       uint64 `protobuf:"varint,5,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	WaitingCapped bool   `protobuf:"varint,6,opt,name=waiting_capped,json=waitingCapped,proto3" json:"waiting_capped,omitempty"`
 	// Status is as in GetRepository, except that its remedy is the command that gets the repository moving.
@@ -9409,8 +9409,8 @@ type ErasePacketRequest struct {
 	OrSequence bool                   `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	// WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no wait.
 	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Forgotten makes the call accept an unknown packet_id. Use it for a packet that was refused, or was settled before
-	// the dedup window. The call then cannot detect a mistyped id.
+	// If `forgotten` is true, the call accepts an unknown packet_id. Use it for a packet that was refused, or was settled
+	// before the dedup window. The call then cannot detect a mistyped id.
 	Forgotten     bool `protobuf:"varint,6,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9490,9 +9490,9 @@ func (x *ErasePacketRequest) GetForgotten() bool {
 
 type ErasePacketResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Sequence is 0 if it is no longer known.
+	// Sequence is the sequence of the erased packet, or 0 if that is no longer known.
 	Sequence uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Erased is true once every node has confirmed. Until then, repeat the call.
+	// Erased is true once every node has confirmed the erasure. Until then, repeat the call.
 	Erased bool `protobuf:"varint,2,opt,name=erased,proto3" json:"erased,omitempty"`
 	// Confirmed and pending name the nodes that have confirmed, and those that have not.
 	Confirmed []string `protobuf:"bytes,3,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
@@ -9502,7 +9502,7 @@ type ErasePacketResponse struct {
 	// Unsearched lists folders that may still hold the packet, each as "NODE: PATH". An erase leaves
 	// them alone: they hold lost packets, or the stores from before a recovery.
 	Unsearched []string `protobuf:"bytes,6,rep,name=unsearched,proto3" json:"unsearched,omitempty"`
-	// Others lists further packets with the same packet_id, which were erased too.
+	// The field `others` lists further packets that had the same packet_id. They were erased too.
 	Others []uint64 `protobuf:"varint,7,rep,packed,name=others,proto3" json:"others,omitempty"`
 	// MoreMayExist is true if the repository is too large to search completely for packets with the same packet_id.
 	MoreMayExist bool `protobuf:"varint,8,opt,name=more_may_exist,json=moreMayExist,proto3" json:"more_may_exist,omitempty"`
@@ -10726,7 +10726,7 @@ type ListSchedulesRequest struct {
 	Cursor string `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Name selects one schedule. The call then fails with NOT_FOUND if it does not exist.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Limit is the page size: at most 256; 0 means 256. A page of large packets is shorter.
+	// Limit is the page size: at most 256; 0 means 256. A page may have fewer schedules if their packets are large.
 	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11095,7 +11095,7 @@ func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
 
 type ListFindingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Limit is the most findings to return: at most 1,000; 0 means 50.
+	// Limit is the maximum number of findings to return: at most 1,000; 0 means 50.
 	Limit         uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11141,11 +11141,11 @@ func (x *ListFindingsRequest) GetLimit() uint32 {
 type ListFindingsResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Findings []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
-	// Total counts all findings, including those beyond the limit.
+	// Total is the number of all findings, including those that were not returned because of the limit.
 	Total uint32 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	// Unknown describes the checks that could not be made. Unless it is empty, findings may be missing.
+	// The field `unknown` describes the checks that could not be made. If there are any, some findings may be missing.
 	Unknown []string `protobuf:"bytes,3,rep,name=unknown,proto3" json:"unknown,omitempty"`
-	// CheckedAt is when the nodes were asked. The result is cached for two seconds, or up to ten if many groups have work.
+	// CheckedAt is when the nodes were asked. The result is cached for two seconds, or for up to ten seconds if many groups have work.
 	CheckedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=checked_at,json=checkedAt,proto3" json:"checked_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11217,20 +11217,20 @@ type Finding struct {
 	// Severity is critical, warning or notice. A notice is a state that somebody has chosen, or that ends by itself.
 	Severity string `protobuf:"bytes,2,opt,name=severity,proto3" json:"severity,omitempty"`
 	// Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole cluster. If
-	// several of a group's repositories have the same problem, repo_id names the repository affected longest.
+	// several of a group's repositories have the same problem, repo_id names the repository that has had it for the longest time.
 	Namespace string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Group     string `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
 	RepoId    string `protobuf:"bytes,5,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Node      string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
-	// Title says in a few words what is wrong, without naming the subject.
+	// Title says in a few words what is wrong. It does not name the affected object.
 	Title string `protobuf:"bytes,7,opt,name=title,proto3" json:"title,omitempty"`
 	// Reason explains the finding, and remedy says what to do.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	Remedy string `protobuf:"bytes,9,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// Command fixes the problem or shows details. It is quoted for a shell, and includes --namespace if needed. It does
-	// not include the program's name.
+	// Command is a suggested command that fixes the problem or shows details. It is quoted for a shell, and includes
+	// --namespace if needed. It does not include the program's name.
 	Command string `protobuf:"bytes,10,opt,name=command,proto3" json:"command,omitempty"`
-	// Since is when the problem began; absent if that is unknown.
+	// The field `since` is the time at which the problem began. It is absent if that time is unknown.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11345,7 +11345,7 @@ func (x *Finding) GetSince() *timestamppb.Timestamp {
 
 type GetFiguresRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Since omits the points up to this time. Pass the previous response's next_since.
+	// If `since` is set, only later points are returned. Pass the previous response's next_since.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11394,13 +11394,13 @@ type GetFiguresResponse struct {
 	Points []*FigurePoint `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
 	// StepMs is the time that one point covers.
 	StepMs uint32 `protobuf:"varint,2,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
-	// Now is the cluster's time.
+	// The field `now` is the cluster's current time.
 	Now *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`
 	// NextSince is the value of `since` for the next request. If the next response repeats a point, use the new values.
 	NextSince *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=next_since,json=nextSince,proto3" json:"next_since,omitempty"`
 	// Namespace is set if the figures are those of one namespace.
 	Namespace string `protobuf:"bytes,5,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Unanswered names the nodes that did not answer.
+	// Unanswered lists the nodes that did not answer.
 	Unanswered    []string `protobuf:"bytes,6,rep,name=unanswered,proto3" json:"unanswered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11481,7 +11481,7 @@ func (x *GetFiguresResponse) GetUnanswered() []string {
 // FigurePoint has the figures of one time interval.
 type FigurePoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At is the end of the interval.
+	// The field `at` is the end of the interval.
 	At *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	// Partial is true if a node's figures are missing. The rates and oldest_seconds are then too low.
 	Partial bool `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"`
@@ -11490,16 +11490,16 @@ type FigurePoint struct {
 	Settled  float64 `protobuf:"fixed64,4,opt,name=settled,proto3" json:"settled,omitempty"`
 	// Refused is the number of refused packets and requests per second. It is absent in the figures of a namespace.
 	Refused *float64 `protobuf:"fixed64,5,opt,name=refused,proto3,oneof" json:"refused,omitempty"`
-	// OldestSeconds is the age of the oldest waiting packet in the repositories that are stuck, leased or next in line.
+	// OldestSeconds is the age of the oldest waiting packet. Only repositories that are stuck, leased or next to be leased are considered.
 	OldestSeconds float64 `protobuf:"fixed64,6,opt,name=oldest_seconds,json=oldestSeconds,proto3" json:"oldest_seconds,omitempty"`
-	// ReceiptMs is the time from a packet's arrival to its receipt. It is absent without packets, and for a namespace.
+	// ReceiptMs is the time from a packet's arrival to its receipt. It is absent if no packets arrived, and in the figures of a namespace.
 	ReceiptMs *Percentiles `protobuf:"bytes,7,opt,name=receipt_ms,json=receiptMs,proto3" json:"receipt_ms,omitempty"`
-	// WaitMs is the time from a packet's acceptance to its delivery. It is absent without deliveries.
+	// WaitMs is the time from a packet's acceptance to its delivery. It is absent if there were no deliveries.
 	WaitMs *Percentiles `protobuf:"bytes,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Nodes counts all members, and nodes_up counts the running members. For a namespace, these and the next two fields are 0.
+	// Nodes is the number of members, and nodes_up is the number that are running. In a namespace's figures, these and the next two fields are 0.
 	Nodes   uint32 `protobuf:"varint,9,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	NodesUp uint32 `protobuf:"varint,10,opt,name=nodes_up,json=nodesUp,proto3" json:"nodes_up,omitempty"`
-	// Leaderless counts the partitions without a leader. lacking_copies also includes partitions that lack a durable copy.
+	// Leaderless is the number of partitions without a leader. The field lacking_copies counts those, plus the partitions that lack a durable copy.
 	Leaderless    uint32 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`
 	LackingCopies uint32 `protobuf:"varint,12,opt,name=lacking_copies,json=lackingCopies,proto3" json:"lacking_copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -11886,7 +11886,7 @@ type Zone struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Nodes lists the names of the zone's nodes.
 	Nodes []string `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Voters and leaders count the partitions' voters and leaders in this zone.
+	// Voters and leaders are the numbers of voting partition replicas and of partition leaders in this zone.
 	Voters  uint32 `protobuf:"varint,3,opt,name=voters,proto3" json:"voters,omitempty"`
 	Leaders uint32 `protobuf:"varint,4,opt,name=leaders,proto3" json:"leaders,omitempty"`
 	// Drained is true after DrainZone, until the drain is cancelled.
@@ -12274,8 +12274,8 @@ func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
 	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
-// UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is
-// derived from DescribeClusterResponse, and only part of the JSON form.
+// UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is derived from
+// DescribeClusterResponse, and appears only in the JSON form.
 type UpdateSafety struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Safe  bool                   `protobuf:"varint,1,opt,name=safe,proto3" json:"safe,omitempty"`
@@ -13782,8 +13782,8 @@ type Worker struct {
 	// Id is WorkOpen.worker. It distinguishes workers with the same name.
 	Id string `protobuf:"bytes,15,opt,name=id,proto3" json:"id,omitempty"`
 	// State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets: it is
-	// connected, or was a moment ago, and has missed fewer than three heartbeats. A busy worker's process is blocked by a
-	// handler, but the worker keeps its leases. Older nodes leave this field empty.
+	// connected, or was a moment ago, and has missed fewer than three heartbeats. A worker is busy if a handler blocks its
+	// process. A busy worker keeps its leases. Older nodes leave this field empty.
 	State         string `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -13933,11 +13933,11 @@ func (x *Worker) GetState() string {
 
 type ListSlowPacketsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group selects one group's packets; empty selects all groups.
+	// If `group` is set, only that group's packets are returned. Otherwise the packets of all groups are returned.
 	Group string `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// All selects all namespaces instead of only the call's namespace. It needs a cluster-wide key.
+	// If `all` is true, the response covers all namespaces instead of only the call's namespace. This needs a cluster-wide key.
 	All bool `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
-	// Limit is at most 200; 0 means 20.
+	// Limit is the maximum number of packets to return: at most 200; 0 means 20.
 	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -13998,7 +13998,7 @@ type ListSlowPacketsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Packets is sorted slowest first. It has at most one packet for each repository and group.
 	Packets []*SlowPacket `protobuf:"bytes,1,rep,name=packets,proto3" json:"packets,omitempty"`
-	// Unanswered names the nodes whose packets are missing.
+	// Unanswered lists the nodes that did not answer. Their packets are missing from the response.
 	Unanswered    []string `protobuf:"bytes,2,rep,name=unanswered,proto3" json:"unanswered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -14048,7 +14048,7 @@ func (x *ListSlowPacketsResponse) GetUnanswered() []string {
 	return nil
 }
 
-// SlowPacket is an attempt at a packet that ended at least 100 ms after the packet had arrived.
+// SlowPacket describes one attempt to process a packet. The attempt ended at least 100 ms after the packet had arrived.
 type SlowPacket struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -14057,7 +14057,7 @@ type SlowPacket struct {
 	Sequence  uint64                 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Attempt counts from 1.
 	Attempt uint32 `protobuf:"varint,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Outcome is "done", "retry", "dead", or "expired" if the lease ended without a settlement.
+	// Outcome is "done", "retry", "dead" or "expired". "expired" means that the lease ended without a settlement.
 	Outcome   string                 `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Worker    string                 `protobuf:"bytes,7,opt,name=worker,proto3" json:"worker,omitempty"`
 	SettledAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=settled_at,json=settledAt,proto3" json:"settled_at,omitempty"`
@@ -14575,8 +14575,8 @@ func (x *Key) GetPreviousUntil() *timestamppb.Timestamp {
 type CreateKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Cluster selects the cluster-wide keys instead of the keys of the call's namespace. Cluster-wide keys may have the
-	// permissions admin, monitor and read.
+	// If `cluster` is true, the request applies to the cluster-wide keys instead of the keys of the call's namespace.
+	// Cluster-wide keys may have the permissions admin, monitor and read.
 	Cluster bool    `protobuf:"varint,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Grant   *Grant  `protobuf:"bytes,3,opt,name=grant,proto3" json:"grant,omitempty"`
 	Limits  *Limits `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
@@ -15089,7 +15089,7 @@ func (x *RevokeKeyResponse) GetUnconfirmed() []string {
 type ListKeysRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Cluster bool                   `protobuf:"varint,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	// Limit is the page size; 0 means all keys, which are at most 1,000.
+	// Limit is the page size. If it is 0, all keys are returned. There are at most 1,000 keys.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Cursor continues a previous call; empty starts at the beginning.
 	Cursor string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
@@ -15217,11 +15217,11 @@ type ConsoleSession struct {
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// Namespace is the only namespace that the key may access. It is empty if the caller may access the whole cluster.
 	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	// Allow lists all permissions that the caller has, including those that admin implies.
+	// The field `allow` lists all permissions that the caller has, including those that admin implies.
 	Allow []string `protobuf:"bytes,3,rep,name=allow,proto3" json:"allow,omitempty"`
 	// Repos has the patterns of the repositories that the caller may publish to and read. Empty means all.
 	Repos []string `protobuf:"bytes,4,rep,name=repos,proto3" json:"repos,omitempty"`
-	// Groups has the patterns of the groups that the caller may work for. With the work permission, empty means all groups.
+	// Groups has the patterns of the groups that the caller may work for. If it is empty and the caller has the `work` permission, all groups are allowed.
 	Groups []string `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Operations names the routes that the caller's permissions allow, by their operationId. A request is still
 	// refused if it names a namespace, repository or group that the key may not access.
@@ -15236,7 +15236,7 @@ type ConsoleSession struct {
 	Node string `protobuf:"bytes,10,opt,name=node,proto3" json:"node,omitempty"`
 	// Version is the version of the node that answers.
 	Version string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`
-	// Now is the current time on the node that answers.
+	// The field `now` is the current time on the node that answers.
 	Now           *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -15740,14 +15740,14 @@ func (x *AuditRecord) GetCount() uint64 {
 // CallSpec says who may make a call, how the node treats it, and how it is reached over HTTP.
 type CallSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name is set only in other_call. A method's call is named after the method.
+	// Name is set only in the option other_call. A call that has a gRPC method uses the method's name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Action names the call in refusals and in the audit.
 	Action string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
 	// Needs lists permissions. A key must have at least one of them, unless the list is empty.
 	Needs  []CallSpec_Permission `protobuf:"varint,3,rep,packed,name=needs,proto3,enum=waystation.v1.CallSpec_Permission" json:"needs,omitempty"`
 	Traits []CallSpec_Trait      `protobuf:"varint,4,rep,packed,name=traits,proto3,enum=waystation.v1.CallSpec_Trait" json:"traits,omitempty"`
-	// AuditOutcome names the fields of the response that the audit records, separated by spaces.
+	// AuditOutcome is a space-separated list of response fields. The audit records these fields.
 	AuditOutcome  string       `protobuf:"bytes,5,opt,name=audit_outcome,json=auditOutcome,proto3" json:"audit_outcome,omitempty"`
 	Route         []*HttpRoute `protobuf:"bytes,6,rep,name=route,proto3" json:"route,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -15834,22 +15834,22 @@ type HttpRoute struct {
 	// parameter sets the field with the same name. A variable without such a field sets the field `name`. A parameter with a
 	// value, such as erase=true, selects this route among those with the same method and path.
 	Http string `protobuf:"bytes,1,opt,name=http,proto3" json:"http,omitempty"`
-	// Name and doc replace the method's name and comment.
+	// Name and doc, if set, are used for this route instead of the method's name and comment.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Doc  string `protobuf:"bytes,3,opt,name=doc,proto3" json:"doc,omitempty"`
-	// Request and response name the route's message types, if they differ from the method's types.
+	// Request and response are the names of the route's message types. They are set only if these differ from the method's types.
 	Request  string         `protobuf:"bytes,4,opt,name=request,proto3" json:"request,omitempty"`
 	Response string         `protobuf:"bytes,5,opt,name=response,proto3" json:"response,omitempty"`
 	Body     HttpRoute_Body `protobuf:"varint,6,opt,name=body,proto3,enum=waystation.v1.HttpRoute_Body" json:"body,omitempty"`
-	// Preset sets fields of the request, in protobuf's text format. The route then takes no body.
+	// Preset has fixed values for fields of the request, written in protobuf's text format. A route that has a preset takes no body.
 	Preset string `protobuf:"bytes,7,opt,name=preset,proto3" json:"preset,omitempty"`
-	// Accepted says when the status is 202 instead of 200.
+	// The field `accepted` describes the case in which the HTTP status is 202 instead of 200.
 	Accepted string `protobuf:"bytes,8,opt,name=accepted,proto3" json:"accepted,omitempty"`
 	// FailsWithResponse says when an error's body also has the keys of the response.
 	FailsWithResponse string `protobuf:"bytes,9,opt,name=fails_with_response,json=failsWithResponse,proto3" json:"fails_with_response,omitempty"`
-	// AlwaysServed routes are served even while the node starts, or has too many connections.
+	// If always_served is true, the route is served even while the node is starting or has too many connections.
 	AlwaysServed bool `protobuf:"varint,10,opt,name=always_served,json=alwaysServed,proto3" json:"always_served,omitempty"`
-	// Events makes the response a stream of server-sent events.
+	// If `events` is not empty, the response is a stream of server-sent events of these types.
 	Events        []*HttpRoute_Event  `protobuf:"bytes,11,rep,name=events,proto3" json:"events,omitempty"`
 	Answer        HttpRoute_Answer    `protobuf:"varint,12,opt,name=answer,proto3,enum=waystation.v1.HttpRoute_Answer" json:"answer,omitempty"`
 	Headers       []*HttpRoute_Header `protobuf:"bytes,13,rep,name=headers,proto3" json:"headers,omitempty"`
@@ -15986,19 +15986,19 @@ type JsonField struct {
 	Shown JsonField_Shown        `protobuf:"varint,1,opt,name=shown,proto3,enum=waystation.v1.JsonField_Shown" json:"shown,omitempty"`
 	// OnlyWith names another field. This field's key is hidden while the named field is empty.
 	OnlyWith string `protobuf:"bytes,2,opt,name=only_with,json=onlyWith,proto3" json:"only_with,omitempty"`
-	// After names the key that this field's key follows in the output.
+	// If `after` is set, this field's key is written after the key with that name.
 	After string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	// Inline writes the keys of the field's message directly into the outer object. With UNLESS_EMPTY, these keys are
 	// hidden while the field is not set.
 	Inline bool `protobuf:"varint,4,opt,name=inline,proto3" json:"inline,omitempty"`
-	// Only limits a response to the listed keys of the field's message. The names are separated by spaces.
+	// If `only` is set, a response has just the listed keys of the field's message. The names are separated by spaces.
 	Only   string           `protobuf:"bytes,5,opt,name=only,proto3" json:"only,omitempty"`
 	Format JsonField_Format `protobuf:"varint,6,opt,name=format,proto3,enum=waystation.v1.JsonField_Format" json:"format,omitempty"`
 	// ReadOnly marks a field that a request must not contain.
 	ReadOnly bool `protobuf:"varint,7,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// Parameter is the field's name in a URL.
 	Parameter string `protobuf:"bytes,8,opt,name=parameter,proto3" json:"parameter,omitempty"`
-	// IfEmpty makes an empty value in a body an error, with this text as the remedy. This catches unset variables in scripts.
+	// IfEmpty makes the node refuse an empty value in a body. The error shows this text as the remedy. This catches unset variables in scripts.
 	IfEmpty string `protobuf:"bytes,9,opt,name=if_empty,json=ifEmpty,proto3" json:"if_empty,omitempty"`
 	// IfMissing makes the URL parameter required. The error for a missing parameter has this text as the remedy.
 	IfMissing string `protobuf:"bytes,10,opt,name=if_missing,json=ifMissing,proto3" json:"if_missing,omitempty"`
@@ -16124,15 +16124,15 @@ func (x *JsonField) GetPeriod() string {
 	return ""
 }
 
-// JsonKey is a key of a JSON object that has no field. Its value is copied from the request, or else
-// computed or read by the node's own code.
+// JsonKey describes a JSON key that has no protobuf field. Its value is either copied from the request, or computed or
+// read by the node's own code.
 type JsonKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Doc   string                 `protobuf:"bytes,2,opt,name=doc,proto3" json:"doc,omitempty"`
 	// Type is string, bool, uint32, or the name of a message. It is not needed with from_request.
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
-	// FromRequest names a string field of the request. Such a key comes first.
+	// FromRequest names the string field of the request from which the value is copied. Such a key comes first in the object.
 	FromRequest string `protobuf:"bytes,4,opt,name=from_request,json=fromRequest,proto3" json:"from_request,omitempty"`
 	// RequestOnly marks a key that appears only in requests. By default, a key appears only in responses.
 	RequestOnly bool `protobuf:"varint,5,opt,name=request_only,json=requestOnly,proto3" json:"request_only,omitempty"`
@@ -16222,18 +16222,18 @@ func (x *JsonKey) GetAfter() string {
 	return ""
 }
 
-// Setting describes a setting. Its flag, its key in the file of `apply`, its row in `group show` or
-// `namespace show`, the node's check of its value and docs/reference/settings.md are derived from it. Sizes
-// and percentages are marked by JsonField.format.
+// Setting describes a setting. The following are derived from it: the flag, the key in the file for `apply`, the row in
+// `group show` or `namespace show`, the node's validation, and docs/reference/settings.md. Sizes and percentages are
+// marked by JsonField.format.
 type Setting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Help is the flag's help. A word between backquotes stands for the value.
 	Help string `protobuf:"bytes,1,opt,name=help,proto3" json:"help,omitempty"`
 	// Flag overrides the flag's name, which by default is the field's name with dashes. An empty string means no flag.
 	Flag *string `protobuf:"bytes,2,opt,name=flag,proto3,oneof" json:"flag,omitempty"`
-	// Label names the setting's row in a table. Without it, the setting has no row of its own.
+	// Label is the title of the setting's row in a table. If it is empty, the setting has no row of its own.
 	Label string `protobuf:"bytes,3,opt,name=label,proto3" json:"label,omitempty"`
-	// After names an earlier field. This setting's flag and table row are listed directly after that field.
+	// If `after` names an earlier field, this setting's flag and table row are listed directly after those of that field.
 	After string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
 	// Min and max are the limits, written as they appear in error messages. For a text, max limits the length. Without
 	// max, the value is not checked.
@@ -16241,15 +16241,15 @@ type Setting struct {
 	Max string `protobuf:"bytes,6,opt,name=max,proto3" json:"max,omitempty"`
 	// Unit is printed after the limits in an error message.
 	Unit string `protobuf:"bytes,7,opt,name=unit,proto3" json:"unit,omitempty"`
-	// Zero, if present, allows the value 0 even below min. Error messages use its text, if any, to explain the meaning of 0.
+	// If `zero` is present, the value 0 is allowed even if it is below `min`. Error messages use this text, if any, to explain what 0 means.
 	Zero *string `protobuf:"bytes,8,opt,name=zero,proto3,oneof" json:"zero,omitempty"`
 	// Choices lists the valid texts. A choice is stored as its index in this list. Case is ignored.
 	Choices []string `protobuf:"bytes,9,rep,name=choices,proto3" json:"choices,omitempty"`
 	// RemovedBy is a word that the flag accepts as another spelling of 0.
 	RemovedBy string `protobuf:"bytes,10,opt,name=removed_by,json=removedBy,proto3" json:"removed_by,omitempty"`
-	// Fixed marks a setting that cannot be changed after its object is created.
+	// If `fixed` is true, the setting cannot be changed after its object has been created.
 	Fixed bool `protobuf:"varint,11,opt,name=fixed,proto3" json:"fixed,omitempty"`
-	// FeatureLevel is the level that a cluster needs for a value other than 0. Feature is the feature's name in the error message.
+	// FeatureLevel is the level that a cluster needs before the setting may differ from 0. Feature is the feature's name in the error message.
 	FeatureLevel  uint32 `protobuf:"varint,12,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	Feature       string `protobuf:"bytes,13,opt,name=feature,proto3" json:"feature,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -16377,7 +16377,7 @@ func (x *Setting) GetFeature() string {
 	return ""
 }
 
-// Header is a request's header that the route reads.
+// Header describes an HTTP request header that the route reads.
 type HttpRoute_Header struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -16434,7 +16434,7 @@ func (x *HttpRoute_Header) GetDoc() string {
 type HttpRoute_Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Data names the message type of the event's JSON data.
+	// Data is the name of the message type that the event carries as JSON.
 	Data          string `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	Doc           string `protobuf:"bytes,3,opt,name=doc,proto3" json:"doc,omitempty"`
 	unknownFields protoimpl.UnknownFields

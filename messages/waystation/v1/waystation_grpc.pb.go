@@ -119,14 +119,14 @@ type WaystationClient interface {
 	Settle(ctx context.Context, in *SettleRequest, opts ...grpc.CallOption) (*SettleResponse, error)
 	// Renew extends leases to their full duration, counted from now.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// Call publishes one packet and waits for the result from a worker of a group. Repeating it with
-	// the same packet id or position returns the same result, and does not run the packet again.
-	// The key also needs the permission read for the repository.
+	// Call publishes one packet and waits for the result from a worker of a group. Repeating it with the same packet id or
+	// position returns the same result, and does not run the packet again. The key also needs the `read` permission for the
+	// repository.
 	Call(ctx context.Context, in *CallRequest, opts ...grpc.CallOption) (*CallResponse, error)
 	// GetResult returns a packet's state in a group, and the worker's result while it is retained.
 	// NOT_FOUND means that there is no such packet, or nothing is stored about it any more.
 	GetResult(ctx context.Context, in *GetResultRequest, opts ...grpc.CallOption) (*GetResultResponse, error)
-	// WriteOutput appends to the live output of a leased packet, and returns once that is durable.
+	// WriteOutput appends to the live output of a leased packet, and returns once the appended bytes are durable.
 	WriteOutput(ctx context.Context, in *WriteOutputRequest, opts ...grpc.CallOption) (*WriteOutputResponse, error)
 	// ReadOutput returns the unread live output of a packet's latest attempt, or waits for more output. Repeat the call
 	// until the response has the outcome.
@@ -135,8 +135,8 @@ type WaystationClient interface {
 	LookupPacket(ctx context.Context, in *LookupPacketRequest, opts ...grpc.CallOption) (*LookupPacketResponse, error)
 	// ReadPackets returns a repository's stored packets in order. It takes no lease.
 	ReadPackets(ctx context.Context, in *ReadPacketsRequest, opts ...grpc.CallOption) (*ReadPacketsResponse, error)
-	// ReadLane returns the states of consecutive packets of a repository in one group, without their contents.
-	// Ids, kinds and errors need the permission read for the repository.
+	// ReadLane returns, for one group, the states of consecutive packets of a repository. It returns no contents. Ids, kinds
+	// and errors are included only if the key has the `read` permission for the repository.
 	ReadLane(ctx context.Context, in *ReadLaneRequest, opts ...grpc.CallOption) (*ReadLaneResponse, error)
 	// SearchRepositories finds repositories by name or by packet id, including repositories without stored packets.
 	// Matches are sorted by name. Each call does a limited amount of work, so it may return a cursor but no matches.
@@ -178,7 +178,7 @@ type WaystationClient interface {
 	// ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it returns one page.
 	// A page includes each group's counts and flow, which may be a few seconds old.
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
-	// GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its demand.
+	// GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast of its demand.
 	GetGroupHistory(ctx context.Context, in *GetGroupHistoryRequest, opts ...grpc.CallOption) (*GetGroupHistoryResponse, error)
 	// PurgeGroup counts the packets that wait for a group, or removes those that an earlier call has
 	// counted. It returns once every partition has stored the request; the work follows.
@@ -189,8 +189,8 @@ type WaystationClient interface {
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(ctx context.Context, in *ListRepositoriesRequest, opts ...grpc.CallOption) (*ListRepositoriesResponse, error)
-	// ListStuckRepositories returns the repositories in which a group makes no progress without intervention, and the
-	// causes. It reads indexes, so its cost does not depend on the number of repositories.
+	// ListStuckRepositories returns the repositories in which a group makes no progress unless somebody acts. It also
+	// returns the cause for each. It reads indexes, so its cost does not depend on the number of repositories.
 	ListStuckRepositories(ctx context.Context, in *ListStuckRepositoriesRequest, opts ...grpc.CallOption) (*ListStuckRepositoriesResponse, error)
 	// CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their leases on the packet end.
 	CancelPacket(ctx context.Context, in *CancelPacketRequest, opts ...grpc.CallOption) (*CancelPacketResponse, error)
@@ -225,8 +225,8 @@ type WaystationClient interface {
 	UpgradeCluster(ctx context.Context, in *UpgradeClusterRequest, opts ...grpc.CallOption) (*UpgradeClusterResponse, error)
 	// ListWorkers returns the workers of one group or of all groups, from all nodes.
 	ListWorkers(ctx context.Context, in *ListWorkersRequest, opts ...grpc.CallOption) (*ListWorkersResponse, error)
-	// ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each node
-	// remembers up to ten repositories of each group, and forgets them when it restarts.
+	// ListSlowPackets returns the slowest packets of the last 15 minutes, and how long each stage took. For each group, a
+	// node remembers the packets of up to ten repositories, and forgets them when it restarts.
 	ListSlowPackets(ctx context.Context, in *ListSlowPacketsRequest, opts ...grpc.CallOption) (*ListSlowPacketsResponse, error)
 	// ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the nodes and of all
 	// namespaces. A namespace's key gets only the findings that concern its namespace. If nodes are unreachable, the call
@@ -244,8 +244,8 @@ type WaystationClient interface {
 	// PreferZones sets the preferred zones for the leaders. It returns once the setting is
 	// recorded, before the leaders have moved. DescribeCluster shows the setting.
 	PreferZones(ctx context.Context, in *PreferZonesRequest, opts ...grpc.CallOption) (*PreferZonesResponse, error)
-	// DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
-	// returns once the request is recorded, before the leaders have moved.
+	// DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The call returns
+	// once the request is recorded, before the leaders have moved.
 	DrainZone(ctx context.Context, in *DrainZoneRequest, opts ...grpc.CallOption) (*DrainZoneResponse, error)
 	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
 	// replica read back all its payloads.
@@ -265,11 +265,11 @@ type WaystationClient interface {
 	RotateKey(ctx context.Context, in *RotateKeyRequest, opts ...grpc.CallOption) (*RotateKeyResponse, error)
 	// RevokeKey makes a key invalid, and ends its open calls. It may be repeated.
 	RevokeKey(ctx context.Context, in *RevokeKeyRequest, opts ...grpc.CallOption) (*RevokeKeyResponse, error)
-	// ListKeys lists the keys of a namespace, or those of the whole cluster, sorted by name.
+	// ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 	ListKeys(ctx context.Context, in *ListKeysRequest, opts ...grpc.CallOption) (*ListKeysResponse, error)
 	// RequireKeys sets whether all nodes refuse calls without a key.
 	RequireKeys(ctx context.Context, in *RequireKeysRequest, opts ...grpc.CallOption) (*RequireKeysResponse, error)
-	// ListAudit lists the audit records, by default oldest first.
+	// ListAudit lists the audit records. By default, the oldest record comes first.
 	ListAudit(ctx context.Context, in *ListAuditRequest, opts ...grpc.CallOption) (*ListAuditResponse, error)
 }
 
@@ -967,14 +967,14 @@ type WaystationServer interface {
 	Settle(context.Context, *SettleRequest) (*SettleResponse, error)
 	// Renew extends leases to their full duration, counted from now.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// Call publishes one packet and waits for the result from a worker of a group. Repeating it with
-	// the same packet id or position returns the same result, and does not run the packet again.
-	// The key also needs the permission read for the repository.
+	// Call publishes one packet and waits for the result from a worker of a group. Repeating it with the same packet id or
+	// position returns the same result, and does not run the packet again. The key also needs the `read` permission for the
+	// repository.
 	Call(context.Context, *CallRequest) (*CallResponse, error)
 	// GetResult returns a packet's state in a group, and the worker's result while it is retained.
 	// NOT_FOUND means that there is no such packet, or nothing is stored about it any more.
 	GetResult(context.Context, *GetResultRequest) (*GetResultResponse, error)
-	// WriteOutput appends to the live output of a leased packet, and returns once that is durable.
+	// WriteOutput appends to the live output of a leased packet, and returns once the appended bytes are durable.
 	WriteOutput(context.Context, *WriteOutputRequest) (*WriteOutputResponse, error)
 	// ReadOutput returns the unread live output of a packet's latest attempt, or waits for more output. Repeat the call
 	// until the response has the outcome.
@@ -983,8 +983,8 @@ type WaystationServer interface {
 	LookupPacket(context.Context, *LookupPacketRequest) (*LookupPacketResponse, error)
 	// ReadPackets returns a repository's stored packets in order. It takes no lease.
 	ReadPackets(context.Context, *ReadPacketsRequest) (*ReadPacketsResponse, error)
-	// ReadLane returns the states of consecutive packets of a repository in one group, without their contents.
-	// Ids, kinds and errors need the permission read for the repository.
+	// ReadLane returns, for one group, the states of consecutive packets of a repository. It returns no contents. Ids, kinds
+	// and errors are included only if the key has the `read` permission for the repository.
 	ReadLane(context.Context, *ReadLaneRequest) (*ReadLaneResponse, error)
 	// SearchRepositories finds repositories by name or by packet id, including repositories without stored packets.
 	// Matches are sorted by name. Each call does a limited amount of work, so it may return a cursor but no matches.
@@ -1026,7 +1026,7 @@ type WaystationServer interface {
 	// ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it returns one page.
 	// A page includes each group's counts and flow, which may be a few seconds old.
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
-	// GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its demand.
+	// GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast of its demand.
 	GetGroupHistory(context.Context, *GetGroupHistoryRequest) (*GetGroupHistoryResponse, error)
 	// PurgeGroup counts the packets that wait for a group, or removes those that an earlier call has
 	// counted. It returns once every partition has stored the request; the work follows.
@@ -1037,8 +1037,8 @@ type WaystationServer interface {
 	// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet,
 	// or the most packets in the last minute.
 	ListRepositories(context.Context, *ListRepositoriesRequest) (*ListRepositoriesResponse, error)
-	// ListStuckRepositories returns the repositories in which a group makes no progress without intervention, and the
-	// causes. It reads indexes, so its cost does not depend on the number of repositories.
+	// ListStuckRepositories returns the repositories in which a group makes no progress unless somebody acts. It also
+	// returns the cause for each. It reads indexes, so its cost does not depend on the number of repositories.
 	ListStuckRepositories(context.Context, *ListStuckRepositoriesRequest) (*ListStuckRepositoriesResponse, error)
 	// CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their leases on the packet end.
 	CancelPacket(context.Context, *CancelPacketRequest) (*CancelPacketResponse, error)
@@ -1073,8 +1073,8 @@ type WaystationServer interface {
 	UpgradeCluster(context.Context, *UpgradeClusterRequest) (*UpgradeClusterResponse, error)
 	// ListWorkers returns the workers of one group or of all groups, from all nodes.
 	ListWorkers(context.Context, *ListWorkersRequest) (*ListWorkersResponse, error)
-	// ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each node
-	// remembers up to ten repositories of each group, and forgets them when it restarts.
+	// ListSlowPackets returns the slowest packets of the last 15 minutes, and how long each stage took. For each group, a
+	// node remembers the packets of up to ten repositories, and forgets them when it restarts.
 	ListSlowPackets(context.Context, *ListSlowPacketsRequest) (*ListSlowPacketsResponse, error)
 	// ListFindings returns the current problems, worst first. A cluster-wide key gets the findings of the nodes and of all
 	// namespaces. A namespace's key gets only the findings that concern its namespace. If nodes are unreachable, the call
@@ -1092,8 +1092,8 @@ type WaystationServer interface {
 	// PreferZones sets the preferred zones for the leaders. It returns once the setting is
 	// recorded, before the leaders have moved. DescribeCluster shows the setting.
 	PreferZones(context.Context, *PreferZonesRequest) (*PreferZonesResponse, error)
-	// DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
-	// returns once the request is recorded, before the leaders have moved.
+	// DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The call returns
+	// once the request is recorded, before the leaders have moved.
 	DrainZone(context.Context, *DrainZoneRequest) (*DrainZoneResponse, error)
 	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
 	// replica read back all its payloads.
@@ -1113,11 +1113,11 @@ type WaystationServer interface {
 	RotateKey(context.Context, *RotateKeyRequest) (*RotateKeyResponse, error)
 	// RevokeKey makes a key invalid, and ends its open calls. It may be repeated.
 	RevokeKey(context.Context, *RevokeKeyRequest) (*RevokeKeyResponse, error)
-	// ListKeys lists the keys of a namespace, or those of the whole cluster, sorted by name.
+	// ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 	ListKeys(context.Context, *ListKeysRequest) (*ListKeysResponse, error)
 	// RequireKeys sets whether all nodes refuse calls without a key.
 	RequireKeys(context.Context, *RequireKeysRequest) (*RequireKeysResponse, error)
-	// ListAudit lists the audit records, by default oldest first.
+	// ListAudit lists the audit records. By default, the oldest record comes first.
 	ListAudit(context.Context, *ListAuditRequest) (*ListAuditResponse, error)
 	mustEmbedUnimplementedWaystationServer()
 }

@@ -45,14 +45,15 @@ class LookupPacketResponse(TypedDict):
     cost: NotRequired[int]
     """Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1."""
     unordered: NotRequired[bool]
-    """Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
-    derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
-    results have expired. Such a packet has no position, and gets a random id if it has none."""
+    """If `unordered` is true, the packet is stored in a repository of its own. That repository's name is
+    repo_id plus a suffix derived from packet_id. The receipt has that name. The repository is forgotten once
+    the packet's id and results have expired. Such a packet has no position, and gets a random id if it has
+    none."""
     id_by_content: NotRequired[bool]
     """IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
-    relay sets this field."""
+    """Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
+    Settlement.next, it is the settled packet's depth plus 1."""
     accepted_at: NotRequired[datetime]
     groups: list[PacketState]
     unordered_repo_id: NotRequired[str]
@@ -88,8 +89,8 @@ class PacketState(TypedDict):
     superseded_by: NotRequired[int]
     """SupersededBy is as in PacketResult."""
     failures: NotRequired[list[Failure]]
-    """Failures are as in DeadLetter, while the packet is unsettled or dead. Only a request with preview gets
-    them."""
+    """Failures lists the failed attempts, as in DeadLetter. It is set only if the packet is unsettled or dead,
+    and the request sets `preview`."""
     result_bytes: NotRequired[int]
     """ResultBytes is the size of the whole result. It is set only if the result was shortened for a preview."""
 
@@ -109,7 +110,7 @@ class Failure(TypedDict):
 class ContentPreview(TypedDict):
     """ContentPreview is the beginning of a packet's content."""
     data: bytes
-    """Data is decompressed, unless error is set."""
+    """Data is the start of the content. It is decompressed, unless `error` is set."""
     truncated: bool
     """Truncated is true if the content is longer than the preview."""
     stored_bytes: int
@@ -156,14 +157,15 @@ class StoredPacket(TypedDict):
     cost: NotRequired[int]
     """Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1."""
     unordered: NotRequired[bool]
-    """Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
-    derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
-    results have expired. Such a packet has no position, and gets a random id if it has none."""
+    """If `unordered` is true, the packet is stored in a repository of its own. That repository's name is
+    repo_id plus a suffix derived from packet_id. The receipt has that name. The repository is forgotten once
+    the packet's id and results have expired. Such a packet has no position, and gets a random id if it has
+    none."""
     id_by_content: NotRequired[bool]
     """IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
-    relay sets this field."""
+    """Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
+    Settlement.next, it is the settled packet's depth plus 1."""
     accepted_at: datetime
 
 
@@ -175,9 +177,10 @@ class ReadLaneResponse(TypedDict):
     head: int
     """Head is the sequence of the repository's newest packet."""
     next: int
-    """Next is the packet that is leased, blocks the lane or will be delivered first; 0 if there is none."""
+    """The field `next` is the sequence of the packet that is leased, blocks the lane, or will be delivered
+    first. It is 0 if there is none."""
     now: NotRequired[datetime]
-    """Now is the cluster's current time. The packets' times use the same clock."""
+    """The field `now` is the cluster's current time. The packets' times use the same clock."""
     earlier: int
     """Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such
     page."""
@@ -210,7 +213,8 @@ class SearchRepositoriesResponse(TypedDict):
     """An object of the API."""
     repos: list[RepositoryMatch]
     cursor: str
-    """Cursor continues the search. It is empty at the end."""
+    """Cursor is the value to pass in the next request to continue the search. It is empty when the search is
+    complete."""
     unanswered: NotRequired[list[int]]
     """Unanswered lists the partitions that this call could not search."""
 
@@ -230,14 +234,16 @@ class SearchPacketsResponse(TypedDict):
     """An object of the API."""
     packets: list[PacketMatch]
     cursor: str
-    """Cursor continues the search. It is empty at the end."""
+    """Cursor is the value to pass in the next request to continue the search. It is empty when the search is
+    complete."""
     through: int
-    """Through is the last sequence searched so far. Head is the sequence of the repository's newest packet."""
+    """The field `through` is the last sequence searched so far. The field `head` is the sequence of the
+    repository's newest packet."""
     head: int
     searched: int
-    """Searched counts the packets that this call has searched."""
+    """Searched is the number of packets that this call has searched."""
     incomplete: NotRequired[int]
-    """Incomplete counts the packets that were searched only in part, because their content is damaged, or
+    """Incomplete is the number of packets that were searched only in part, because their content is damaged, or
     larger than 64 MiB when decompressed."""
 
 
@@ -247,13 +253,17 @@ class PacketMatch(TypedDict):
     packet_id: str
     accepted_at: NotRequired[datetime]
     field: str
-    """Field is one of packet_id, kind, metadata, content. A pair of the metadata is searched as key=value."""
+    """Field says where the text was found: packet_id, kind, metadata or content. Each metadata entry is
+    searched in the form key=value."""
     before: str
-    """Before, match and after are an excerpt, in which U+FFFD replaces invalid UTF-8."""
+    """Before, match and after are the three parts of an excerpt around the text that was found. Invalid UTF-8
+    is replaced with U+FFFD."""
     match: str
-    """Before, match and after are an excerpt, in which U+FFFD replaces invalid UTF-8."""
+    """Before, match and after are the three parts of an excerpt around the text that was found. Invalid UTF-8
+    is replaced with U+FFFD."""
     after: str
-    """Before, match and after are an excerpt, in which U+FFFD replaces invalid UTF-8."""
+    """Before, match and after are the three parts of an excerpt around the text that was found. Invalid UTF-8
+    is replaced with U+FFFD."""
 
 
 class GetRepositoryResponse(TypedDict):
@@ -342,7 +352,8 @@ class ListDeadLettersResponse(TypedDict):
     lines: NotRequired[str]
     """Lines has the page's dead letters with their contents, as `dead export` writes them."""
     missing: NotRequired[int]
-    """Missing counts the dead letters that were not exported, because their contents are no longer stored."""
+    """Missing is the number of dead letters that were not exported, because their contents are no longer
+    stored."""
 
 
 class DeadLetter(TypedDict):
@@ -374,18 +385,19 @@ class CountDeadLettersResponse(TypedDict):
     error_groups: list[ErrorGroup]
     """ErrorGroups has the largest error groups that this call has found: at most 100, largest first."""
     until: NotRequired[datetime]
-    """Until is the same in all responses of one count. Pass it to a redrive, a discard or a list to exclude the
-    packets that became dead letters after the count began."""
+    """The time `until` is the same in all responses of one count. Pass it to a redrive, a discard or a list to
+    exclude the packets that became dead letters after the count began."""
     cursor: str
     """Cursor continues the count in the next call. It is empty when the count is complete."""
     examined: int
-    """Examined counts the dead letters that this call has examined."""
+    """Examined is the number of dead letters that this call has examined."""
     unanswered: NotRequired[list[int]]
-    """Unanswered lists the partitions whose dead letters are missing."""
+    """Unanswered lists the partitions that did not answer. Their dead letters are missing from the counts."""
 
 
 class ErrorGroup(TypedDict):
-    """ErrorGroup is the dead letters with the same reason whose last errors differ only in numbers and ids."""
+    """ErrorGroup describes a set of similar dead letters. They have the same reason, and their last errors
+    differ only in numbers and ids."""
     id: str
     """ID depends only on reason and pattern."""
     reason: str
@@ -451,8 +463,8 @@ class CreateGroupResponse(TypedDict):
     strategy: str
     """Strategy chooses which waiting worker gets a repository's packets."""
     time_to_live: float
-    """TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet may
-    first be delivered. Expired packets become dead letters of this group."""
+    """TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+    the time when a packet may first be delivered. Expired packets become dead letters of this group."""
     rate_limit: NotRequired[int]
     """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
     Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
@@ -472,14 +484,14 @@ class CreateGroupResponse(TypedDict):
     """Variant names the workers that get a share of the group's repositories. An empty string removes the
     variant. While none of its workers is connected, the other workers get all repositories."""
     variant_share: NotRequired[str]
-    """VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-    chosen by name, so raising the share only adds repositories."""
+    """VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+    Repositories are chosen by name, so raising the share only adds repositories."""
     variant_match: NotRequired[str]
     """VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
     this metadata. Empty matches nothing."""
     variant_max_failures: NotRequired[str]
-    """VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-    in hundredths of a percent of the settlements; 0 means never."""
+    """VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+    are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant."""
     variant_stopped: NotRequired[str]
     """VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
     one of the variant's settings restarts the variant."""
@@ -492,19 +504,20 @@ class CreateGroupResponse(TypedDict):
     """Paused stops new leases. Packets go on arriving for the group, and open leases can be settled."""
     newest_by: NotRequired[str]
     """NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository
-    has the same value. Empty delivers every packet."""
+    has the same value. If this setting is empty, every packet is delivered."""
     debounce: NotRequired[float]
     """Debounce delays a packet until no later packet with the same newest_by value has arrived for this long."""
     debounce_max: NotRequired[float]
     """DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
     limit."""
     stop_superseded: NotRequired[bool]
-    """StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged."""
+    """If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+    attempt is charged."""
     rate_period: NotRequired[float]
     """RatePeriod is the window of rate_limit, from a second to a day. 0 means a second."""
     budget: NotRequired[int]
-    """Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-    set like rate_limit."""
+    """Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+    limit. It is set like rate_limit."""
     budget_period: NotRequired[float]
     """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
@@ -512,7 +525,7 @@ class CreateGroupResponse(TypedDict):
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
-    """Flow is set in a page of ListGroups, and by GetGroupHistory."""
+    """Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested."""
 
 
 class GroupCounts(TypedDict):
@@ -538,13 +551,15 @@ class GroupCounts(TypedDict):
     held_until: NotRequired[datetime]
     """HeldUntil is the end of a hold of the whole group: see Settlement.hold_group."""
     debounced: NotRequired[int]
-    """Debounced counts the delayed packets whose repository waits for the group's debounce."""
+    """Debounced is the number of packets that are delayed because their repository waits for the group's
+    debounce time."""
     backing_off: NotRequired[int]
-    """BackingOff counts the delayed packets whose repository waits for a retry."""
+    """BackingOff is the number of packets that are delayed because their repository waits for a retry."""
 
 
 class GroupFlow(TypedDict):
-    """GroupFlow says whether a group keeps up. Its rates are means of the last minute, over all partitions."""
+    """GroupFlow says whether a group keeps up with the arriving packets. Its rates cover all partitions, and
+    are averaged over the last minute."""
     state: str
     """State is one of these: keeping_up: no packet waits, or only the work of a few seconds; catching_up: the
     backlog shrinks, see catch_up; falling_behind: the backlog does not shrink, so the group never catches up
@@ -552,7 +567,8 @@ class GroupFlow(TypedDict):
     none is in flight; paused; unknown: rates or counts are missing. Packets that are backing off count as
     waiting here."""
     catch_up: NotRequired[float]
-    """CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up."""
+    """CatchUp is the time until no packet waits, at the present rates. It is set only if the state is
+    catching_up."""
     rates: NotRequired[GroupRates]
     """Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's
     leader was missing, did not answer, or ran an older version."""
@@ -571,13 +587,13 @@ class GroupFlow(TypedDict):
 
 
 class GroupRates(TypedDict):
-    """GroupRates are in packets per second."""
+    """GroupRates has a group's rates, in packets per second."""
     arrived: float
-    """Arrived counts the accepted packets that the group takes."""
+    """Arrived is the rate of accepted packets that the group takes."""
     done: float
-    """Done counts the packets that were settled as done."""
+    """Done is the rate at which packets are settled as done."""
     failed: float
-    """Failed counts failed attempts and expired leases."""
+    """Failed is the rate of failed attempts and expired leases."""
     growth: float
     """Growth is the change in the number of unsettled packets, from any cause. It is negative while the backlog
     shrinks."""
@@ -593,15 +609,15 @@ class VariantFlow(TypedDict):
     workers: int
     """Workers counts the healthy workers."""
     rates: NotRequired[VariantFlowGroupRates]
-    """Rates has only done, failed and packet_seconds."""
+    """In `rates`, only the fields `done`, `failed` and `packet_seconds` are set."""
 
 
 class VariantFlowGroupRates(TypedDict):
-    """Rates has only done, failed and packet_seconds."""
+    """In `rates`, only the fields `done`, `failed` and `packet_seconds` are set."""
     done: float
-    """Done counts the packets that were settled as done."""
+    """Done is the rate at which packets are settled as done."""
     failed: float
-    """Failed counts failed attempts and expired leases."""
+    """Failed is the rate of failed attempts and expired leases."""
     packet_seconds: float
     """PacketSeconds is the mean time for which a worker holds a lease, per packet done. It is 0 if no packet
     was done."""
@@ -631,8 +647,8 @@ class UpdateGroupResponse(TypedDict):
     strategy: str
     """Strategy chooses which waiting worker gets a repository's packets."""
     time_to_live: float
-    """TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet may
-    first be delivered. Expired packets become dead letters of this group."""
+    """TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+    the time when a packet may first be delivered. Expired packets become dead letters of this group."""
     rate_limit: NotRequired[int]
     """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
     Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
@@ -652,14 +668,14 @@ class UpdateGroupResponse(TypedDict):
     """Variant names the workers that get a share of the group's repositories. An empty string removes the
     variant. While none of its workers is connected, the other workers get all repositories."""
     variant_share: NotRequired[str]
-    """VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-    chosen by name, so raising the share only adds repositories."""
+    """VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+    Repositories are chosen by name, so raising the share only adds repositories."""
     variant_match: NotRequired[str]
     """VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
     this metadata. Empty matches nothing."""
     variant_max_failures: NotRequired[str]
-    """VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-    in hundredths of a percent of the settlements; 0 means never."""
+    """VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+    are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant."""
     variant_stopped: NotRequired[str]
     """VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
     one of the variant's settings restarts the variant."""
@@ -672,19 +688,20 @@ class UpdateGroupResponse(TypedDict):
     """Paused stops new leases. Packets go on arriving for the group, and open leases can be settled."""
     newest_by: NotRequired[str]
     """NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository
-    has the same value. Empty delivers every packet."""
+    has the same value. If this setting is empty, every packet is delivered."""
     debounce: NotRequired[float]
     """Debounce delays a packet until no later packet with the same newest_by value has arrived for this long."""
     debounce_max: NotRequired[float]
     """DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
     limit."""
     stop_superseded: NotRequired[bool]
-    """StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged."""
+    """If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+    attempt is charged."""
     rate_period: NotRequired[float]
     """RatePeriod is the window of rate_limit, from a second to a day. 0 means a second."""
     budget: NotRequired[int]
-    """Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-    set like rate_limit."""
+    """Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+    limit. It is set like rate_limit."""
     budget_period: NotRequired[float]
     """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
@@ -692,7 +709,7 @@ class UpdateGroupResponse(TypedDict):
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
-    """Flow is set in a page of ListGroups, and by GetGroupHistory."""
+    """Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested."""
     resumed: NotRequired[Resumed]
     """Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold."""
 
@@ -704,8 +721,8 @@ class Resumed(TypedDict):
     hold_ended: bool
     """HoldEnded is true if the group was held, or was starting gradually after a hold."""
     held_until: NotRequired[datetime]
-    """HeldUntil is when the group's hold expires. It is set if the hold could not be ended, which needs feature
-    level 13."""
+    """HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold
+    needs feature level 13."""
 
 
 class DeleteGroupResponse(TypedDict):
@@ -718,7 +735,7 @@ class ListGroupsResponse(TypedDict):
     """An object of the API."""
     groups: list[Group]
     total: NotRequired[int]
-    """Total counts the matching groups on all pages. It is set only if a page was requested."""
+    """Total is the number of matching groups on all pages. It is set only if a page was requested."""
     unanswered: NotRequired[list[int]]
     """Unanswered lists the partitions that are missing from the counts."""
 
@@ -747,8 +764,8 @@ class Group(TypedDict):
     strategy: str
     """Strategy chooses which waiting worker gets a repository's packets."""
     time_to_live: float
-    """TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet may
-    first be delivered. Expired packets become dead letters of this group."""
+    """TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+    the time when a packet may first be delivered. Expired packets become dead letters of this group."""
     rate_limit: NotRequired[int]
     """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
     Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
@@ -768,14 +785,14 @@ class Group(TypedDict):
     """Variant names the workers that get a share of the group's repositories. An empty string removes the
     variant. While none of its workers is connected, the other workers get all repositories."""
     variant_share: NotRequired[str]
-    """VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-    chosen by name, so raising the share only adds repositories."""
+    """VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+    Repositories are chosen by name, so raising the share only adds repositories."""
     variant_match: NotRequired[str]
     """VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
     this metadata. Empty matches nothing."""
     variant_max_failures: NotRequired[str]
-    """VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-    in hundredths of a percent of the settlements; 0 means never."""
+    """VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+    are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant."""
     variant_stopped: NotRequired[str]
     """VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
     one of the variant's settings restarts the variant."""
@@ -788,19 +805,20 @@ class Group(TypedDict):
     """Paused stops new leases. Packets go on arriving for the group, and open leases can be settled."""
     newest_by: NotRequired[str]
     """NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository
-    has the same value. Empty delivers every packet."""
+    has the same value. If this setting is empty, every packet is delivered."""
     debounce: NotRequired[float]
     """Debounce delays a packet until no later packet with the same newest_by value has arrived for this long."""
     debounce_max: NotRequired[float]
     """DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
     limit."""
     stop_superseded: NotRequired[bool]
-    """StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged."""
+    """If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+    attempt is charged."""
     rate_period: NotRequired[float]
     """RatePeriod is the window of rate_limit, from a second to a day. 0 means a second."""
     budget: NotRequired[int]
-    """Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-    set like rate_limit."""
+    """Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+    limit. It is set like rate_limit."""
     budget_period: NotRequired[float]
     """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
@@ -808,15 +826,15 @@ class Group(TypedDict):
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
-    """Flow is set in a page of ListGroups, and by GetGroupHistory."""
+    """Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested."""
 
 
 class GetGroupHistoryResponse(TypedDict):
     """An object of the API."""
     group: NotRequired[Group]
     minutes: list[GroupMinute]
-    """Minutes has the last hour, oldest first, and ends with the minute in progress. A minute that was not
-    measured is missing."""
+    """Minutes has one element for each minute of the last hour that was measured, oldest first. The list ends
+    with the current minute."""
     forecast: list[ForecastMinute]
     """Forecast covers ten minutes, starting with the current minute. It is empty if group.flow.forecast is
     absent."""
@@ -825,9 +843,9 @@ class GetGroupHistoryResponse(TypedDict):
 
 
 class GroupMinute(TypedDict):
-    """GroupMinute has a group's means over one minute."""
+    """GroupMinute has a group's figures, averaged over one minute."""
     at: NotRequired[datetime]
-    """At is the start of the minute."""
+    """The field `at` is the start of the minute."""
     arrived: float
     """Arrived, done and failed are as in GroupRates."""
     done: float
@@ -835,7 +853,7 @@ class GroupMinute(TypedDict):
     failed: float
     """Arrived, done and failed are as in GroupRates."""
     unsettled: float
-    """Unsettled counts the packets that waited, were delayed or were in flight."""
+    """Unsettled is the number of packets that waited, were delayed or were in flight."""
     demand: NotRequired[float]
     """Demand is the number of repositories that would have been processed at once, given enough workers. It is
     absent for the current minute, while the group is paused, and until workers have finished some packets."""
@@ -844,7 +862,7 @@ class GroupMinute(TypedDict):
 class ForecastMinute(TypedDict):
     """ForecastMinute is the expected demand of one minute."""
     at: NotRequired[datetime]
-    """At is the start of the minute."""
+    """The field `at` is the start of the minute."""
     demand: float
 
 
@@ -901,23 +919,25 @@ class ListStuckRepositoriesResponse(TypedDict):
     repos: list[StuckRepository]
     """Repos is sorted oldest first. Repositories that only lack a worker come last."""
     more: bool
-    """More is true if there may be more stuck repositories than are listed."""
+    """The field `more` is true if there may be more stuck repositories than are listed."""
     unanswered: NotRequired[list[int]]
     """Unanswered lists the partitions whose repositories are missing."""
 
 
 class StuckRepository(TypedDict):
-    """StuckRepository is a repository whose packets a group does not finish unless somebody acts."""
+    """StuckRepository describes a repository in which a group makes no progress unless somebody acts."""
     repo_id: str
     cause: str
     """Cause is stopped, blocked, parked, failing, delayed, long_lease or no_worker. Unlike the status's reason,
     it stays the same while a failing packet is tried again."""
     since: NotRequired[datetime]
-    """Since is when the repository got stuck; absent if that is unknown."""
+    """The field `since` is the time at which the repository got stuck. It is absent if that time is unknown."""
     sequence: int
-    """Sequence is the packet that holds up the others, or the first dead letter; 0 if there is none."""
+    """Sequence identifies the packet that holds up the later packets, or the first dead letter. It is 0 if
+    there is no such packet."""
     waiting: int
-    """Waiting counts the unsettled or parked packets. If waiting_capped is true, the real number may be higher."""
+    """Waiting is the number of unsettled or parked packets. If waiting_capped is true, the real number may be
+    higher."""
     waiting_capped: NotRequired[bool]
     status: NotRequired[LaneStatus]
     """Status is as in GetRepository, except that its remedy is the command that gets the repository moving."""
@@ -942,9 +962,9 @@ class ErasePacketResponse(TypedDict):
     repo_id: str
     """The repository."""
     sequence: int
-    """Sequence is 0 if it is no longer known."""
+    """Sequence is the sequence of the erased packet, or 0 if that is no longer known."""
     erased: bool
-    """Erased is true once every node has confirmed. Until then, repeat the call."""
+    """Erased is true once every node has confirmed the erasure. Until then, repeat the call."""
     confirmed: list[str]
     """Confirmed and pending name the nodes that have confirmed, and those that have not."""
     pending: list[str]
@@ -955,7 +975,7 @@ class ErasePacketResponse(TypedDict):
     """Unsearched lists folders that may still hold the packet, each as "NODE: PATH". An erase leaves them
     alone: they hold lost packets, or the stores from before a recovery."""
     others: NotRequired[list[int]]
-    """Others lists further packets with the same packet_id, which were erased too."""
+    """The field `others` lists further packets that had the same packet_id. They were erased too."""
     more_may_exist: NotRequired[bool]
     """MoreMayExist is true if the repository is too large to search completely for packets with the same
     packet_id."""
@@ -1189,14 +1209,15 @@ class CodePacketInput(TypedDict):
     cost: NotRequired[int]
     """Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1."""
     unordered: NotRequired[bool]
-    """Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
-    derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
-    results have expired. Such a packet has no position, and gets a random id if it has none."""
+    """If `unordered` is true, the packet is stored in a repository of its own. That repository's name is
+    repo_id plus a suffix derived from packet_id. The receipt has that name. The repository is forgotten once
+    the packet's id and results have expired. Such a packet has no position, and gets a random id if it has
+    none."""
     id_by_content: NotRequired[bool]
     """IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata."""
     depth: NotRequired[int]
-    """Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
-    relay sets this field."""
+    """Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
+    Settlement.next, it is the settled packet's depth plus 1."""
     text: NotRequired[str]
     """Text replaces content with plain text."""
 
@@ -1305,8 +1326,8 @@ class Worker(TypedDict):
     """Id is WorkOpen.worker. It distinguishes workers with the same name."""
     state: NotRequired[str]
     """State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets: it
-    is connected, or was a moment ago, and has missed fewer than three heartbeats. A busy worker's process is
-    blocked by a handler, but the worker keeps its leases. Older nodes leave this field empty."""
+    is connected, or was a moment ago, and has missed fewer than three heartbeats. A worker is busy if a
+    handler blocks its process. A busy worker keeps its leases. Older nodes leave this field empty."""
 
 
 class ListSlowPacketsResponse(TypedDict):
@@ -1314,11 +1335,12 @@ class ListSlowPacketsResponse(TypedDict):
     packets: list[SlowPacket]
     """Packets is sorted slowest first. It has at most one packet for each repository and group."""
     unanswered: list[str]
-    """Unanswered names the nodes whose packets are missing."""
+    """Unanswered lists the nodes that did not answer. Their packets are missing from the response."""
 
 
 class SlowPacket(TypedDict):
-    """SlowPacket is an attempt at a packet that ended at least 100 ms after the packet had arrived."""
+    """SlowPacket describes one attempt to process a packet. The attempt ended at least 100 ms after the packet
+    had arrived."""
     namespace: str
     group: str
     repo_id: str
@@ -1326,7 +1348,8 @@ class SlowPacket(TypedDict):
     attempt: int
     """Attempt counts from 1."""
     outcome: str
-    """Outcome is "done", "retry", "dead", or "expired" if the lease ended without a settlement."""
+    """Outcome is "done", "retry", "dead" or "expired". "expired" means that the lease ended without a
+    settlement."""
     worker: str
     settled_at: datetime
     total_ms: float
@@ -1348,12 +1371,13 @@ class ListFindingsResponse(TypedDict):
     """An object of the API."""
     findings: list[Finding]
     total: int
-    """Total counts all findings, including those beyond the limit."""
+    """Total is the number of all findings, including those that were not returned because of the limit."""
     unknown: list[str]
-    """Unknown describes the checks that could not be made. Unless it is empty, findings may be missing."""
+    """The field `unknown` describes the checks that could not be made. If there are any, some findings may be
+    missing."""
     checked_at: NotRequired[datetime]
-    """CheckedAt is when the nodes were asked. The result is cached for two seconds, or up to ten if many groups
-    have work."""
+    """CheckedAt is when the nodes were asked. The result is cached for two seconds, or for up to ten seconds if
+    many groups have work."""
 
 
 class Finding(TypedDict):
@@ -1365,30 +1389,30 @@ class Finding(TypedDict):
     itself."""
     namespace: NotRequired[str]
     """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
-    longest."""
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository that has
+    had it for the longest time."""
     group: NotRequired[str]
     """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
-    longest."""
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository that has
+    had it for the longest time."""
     repo_id: NotRequired[str]
     """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
-    longest."""
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository that has
+    had it for the longest time."""
     node: NotRequired[str]
     """Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-    cluster. If several of a group's repositories have the same problem, repo_id names the repository affected
-    longest."""
+    cluster. If several of a group's repositories have the same problem, repo_id names the repository that has
+    had it for the longest time."""
     title: str
-    """Title says in a few words what is wrong, without naming the subject."""
+    """Title says in a few words what is wrong. It does not name the affected object."""
     reason: str
     """Reason explains the finding, and remedy says what to do."""
     remedy: str
     command: NotRequired[str]
-    """Command fixes the problem or shows details. It is quoted for a shell, and includes --namespace if needed.
-    It does not include the program's name."""
+    """Command is a suggested command that fixes the problem or shows details. It is quoted for a shell, and
+    includes --namespace if needed. It does not include the program's name."""
     since: NotRequired[datetime]
-    """Since is when the problem began; absent if that is unknown."""
+    """The field `since` is the time at which the problem began. It is absent if that time is unknown."""
 
 
 class GetFiguresResponse(TypedDict):
@@ -1398,20 +1422,20 @@ class GetFiguresResponse(TypedDict):
     step_ms: int
     """StepMs is the time that one point covers."""
     now: NotRequired[datetime]
-    """Now is the cluster's time."""
+    """The field `now` is the cluster's current time."""
     next_since: NotRequired[datetime]
     """NextSince is the value of `since` for the next request. If the next response repeats a point, use the new
     values."""
     namespace: NotRequired[str]
     """Namespace is set if the figures are those of one namespace."""
     unanswered: NotRequired[list[str]]
-    """Unanswered names the nodes that did not answer."""
+    """Unanswered lists the nodes that did not answer."""
 
 
 class FigurePoint(TypedDict):
     """FigurePoint has the figures of one time interval."""
     at: NotRequired[datetime]
-    """At is the end of the interval."""
+    """The field `at` is the end of the interval."""
     partial: NotRequired[bool]
     """Partial is true if a node's figures are missing. The rates and oldest_seconds are then too low."""
     accepted: float
@@ -1422,20 +1446,20 @@ class FigurePoint(TypedDict):
     """Refused is the number of refused packets and requests per second. It is absent in the figures of a
     namespace."""
     oldest_seconds: float
-    """OldestSeconds is the age of the oldest waiting packet in the repositories that are stuck, leased or next
-    in line."""
+    """OldestSeconds is the age of the oldest waiting packet. Only repositories that are stuck, leased or next
+    to be leased are considered."""
     receipt_ms: NotRequired[Percentiles]
-    """ReceiptMs is the time from a packet's arrival to its receipt. It is absent without packets, and for a
-    namespace."""
+    """ReceiptMs is the time from a packet's arrival to its receipt. It is absent if no packets arrived, and in
+    the figures of a namespace."""
     wait_ms: NotRequired[Percentiles]
-    """WaitMs is the time from a packet's acceptance to its delivery. It is absent without deliveries."""
+    """WaitMs is the time from a packet's acceptance to its delivery. It is absent if there were no deliveries."""
     nodes: NotRequired[int]
-    """Nodes counts all members, and nodes_up counts the running members. For a namespace, these and the next
-    two fields are 0."""
+    """Nodes is the number of members, and nodes_up is the number that are running. In a namespace's figures,
+    these and the next two fields are 0."""
     nodes_up: NotRequired[int]
     leaderless: NotRequired[int]
-    """Leaderless counts the partitions without a leader. lacking_copies also includes partitions that lack a
-    durable copy."""
+    """Leaderless is the number of partitions without a leader. The field lacking_copies counts those, plus the
+    partitions that lack a durable copy."""
     lacking_copies: NotRequired[int]
 
 
@@ -1555,7 +1579,7 @@ class NodeEvent(TypedDict):
 
 class UpdateSafety(TypedDict):
     """UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is
-    derived from DescribeClusterResponse, and only part of the JSON form."""
+    derived from DescribeClusterResponse, and appears only in the JSON form."""
     safe: bool
     reason: str
     """Reason is text for the operator."""
@@ -1568,9 +1592,9 @@ class Zone(TypedDict):
     nodes: list[str]
     """Nodes lists the names of the zone's nodes."""
     voters: int
-    """Voters and leaders count the partitions' voters and leaders in this zone."""
+    """Voters and leaders are the numbers of voting partition replicas and of partition leaders in this zone."""
     leaders: int
-    """Voters and leaders count the partitions' voters and leaders in this zone."""
+    """Voters and leaders are the numbers of voting partition replicas and of partition leaders in this zone."""
     drained: NotRequired[bool]
     """Drained is true after DrainZone, until the drain is cancelled."""
     round_trips: NotRequired[list[RoundTrip]]
@@ -1814,8 +1838,8 @@ class Admin:
         """LookupPacket returns one packet and its state in each group.
 
         group: Group, if set, limits the response to this group.
-        preview: Preview, if set, requests only this many bytes of the decompressed content and of each
-            result. It is at most 8,388,608.
+        preview: If `preview` is set, only this many bytes of the decompressed content and of each result
+            are returned. The maximum is 8,388,608.
         """
         request = Request("GET", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group, "preview": preview}, None, "LookupPacketRequest", "LookupPacketResponse", True, False)
         return cast(LookupPacketResponse, self._send(request))
@@ -1846,13 +1870,14 @@ class Admin:
         from_: int | None = None,
         limit: int | None = None,
     ) -> ReadLaneResponse:
-        """ReadLane returns the states of consecutive packets of a repository in one group, without their
-        contents. Ids, kinds and errors need the permission read for the repository.
+        """ReadLane returns, for one group, the states of consecutive packets of a repository. It returns no
+        contents. Ids, kinds and errors are included only if the key has the `read` permission for the
+        repository.
 
-        group: Group is optional. Without a group, stored packets have the state "waiting", and all other
-            packets "passed".
-        from_: From is the first sequence to return. With 0, the page starts shortly before the group's
-            next packet. If there is no next packet, the page ends with the newest packet.
+        group: Group is optional. If it is empty, stored packets have the state "waiting", and all other
+            packets have the state "passed".
+        from_: The field `from` is the first sequence to return. If it is 0, the page starts shortly
+            before the group's next packet. If there is no next packet, the page ends with the newest packet.
         limit: Limit is the page size: at most 200; 0 means 50.
         """
         request = Request("GET", "/v1/lane", (), {"repo": repo, "group": group, "from": from_, "limit": limit}, None, "ReadLaneRequest", "ReadLaneResponse", True, False)
@@ -1871,12 +1896,12 @@ class Admin:
         packets. Matches are sorted by name. Each call does a limited amount of work, so it may return a
         cursor but no matches.
 
-        prefix: Prefix selects names that begin with this text, case-sensitively. No other condition
-            makes the search faster.
-        contains: Contains selects names that contain this text. Case is ignored.
-        packet_id: PacketID is the id of a packet that waits, or was accepted within the dedup window. It
-            needs the permission read.
-        limit: Limit is the most matches to return: at most 1,000; 0 means 100.
+        prefix: If `prefix` is set, only names that begin with it match. Case matters. This is the only
+            condition that makes the search faster.
+        contains: If `contains` is set, only names that contain this text match. Case is ignored.
+        packet_id: PacketID finds a packet by its id, if the packet still waits or was accepted within
+            the dedup window. This needs the `read` permission.
+        limit: Limit is the maximum number of matches to return: at most 1,000; 0 means 100.
         """
         request = Request("GET", "/v1/search/repos", (), {"prefix": prefix, "contains": contains, "packet_id": packet_id, "limit": limit, "cursor": cursor}, None, "SearchRepositoriesRequest", "SearchRepositoriesResponse", True, False)
         return cast(SearchRepositoriesResponse, self._send(request))
@@ -1892,8 +1917,8 @@ class Admin:
         """SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence
         first. Each call does a limited amount of work, so it may return a cursor but no matches.
 
-        text: Text has 1 to 256 bytes of UTF-8. Case is ignored.
-        limit: Limit is the most matches to return: at most 1,000; 0 means 100.
+        text: Text is the text to search for. It must be 1 to 256 bytes of UTF-8. Case is ignored.
+        limit: Limit is the maximum number of matches to return: at most 1,000; 0 means 100.
         """
         request = Request("GET", "/v1/search/packets", (), {"repo": repo, "text": text, "limit": limit, "cursor": cursor}, None, "SearchPacketsRequest", "SearchPacketsResponse", True, False)
         return cast(SearchPacketsResponse, self._send(request))
@@ -1953,11 +1978,12 @@ class Admin:
             sets no bound.
         until: Since and until bound the time at which the packets became dead letters. An absent value
             sets no bound.
-        error_group: ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be
-            short or empty although it has a cursor.
-        error_text: ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be
-            short or empty although it has a cursor.
-        export: Export makes the response use the field `lines` instead of the field `dead`.
+        error_group: ErrorGroup and error_text are as in CountDeadLettersRequest. If either is set, a
+            page may be short or empty even though it has a cursor.
+        error_text: ErrorGroup and error_text are as in CountDeadLettersRequest. If either is set, a page
+            may be short or empty even though it has a cursor.
+        export: If `export` is true, the dead letters are returned in the field `lines` instead of the
+            field `dead`.
         """
         request = Request("GET", "/v1/groups/{}/dead", (group,), {"repo": repo, "reason": reason, "limit": limit, "cursor": cursor, "since": since, "until": until, "error_group": error_group, "error_text": error_text, "export": export}, None, "ListDeadLettersRequest", "ListDeadLettersResponse", True, False)
         return cast(ListDeadLettersResponse, self._send(request))
@@ -2009,9 +2035,9 @@ class Admin:
 
         repo_id: RepoId selects one repository; empty selects all.
         sequence: Sequence selects one dead letter of repo_id; 0 selects all.
-        reason: Reason selects dead letters with this reason; empty selects all. Over gRPC, put "+"
-            before it if and only if you set error_group, error_text or letters: older nodes then refuse the
-            request instead of ignoring them.
+        reason: If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+"
+            before it if and only if you set error_group, error_text or `letters`. The "+" makes older nodes
+            refuse the request instead of ignoring those fields.
         rate: Rate limits the redrives per second; 0 means no limit.
         limit: Limit is the most dead letters to examine; 0 means all.
         cursor: Cursor continues a previous call; empty starts at the beginning.
@@ -2019,8 +2045,8 @@ class Admin:
         since: Since selects packets that became dead at or after this time.
         error_group: ErrorGroup and error_text are as in CountDeadLettersRequest.
         error_text: ErrorGroup and error_text are as in CountDeadLettersRequest.
-        letters: Letters selects up to 1,000 dead letters by name, instead of repo_id, sequence, limit
-            and cursor.
+        letters: Letters lists up to 1,000 individual dead letters to select. Use it instead of repo_id,
+            sequence, limit and cursor.
         """
         request = Request("POST", "/v1/groups/{}/dead/redrive", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "reason": reason, "rate": rate, "limit": limit, "cursor": cursor, "until": until, "since": since, "error_group": error_group, "error_text": error_text, "letters": letters}, "RedriveDeadLettersRequest", "RedriveDeadLettersResponse", False, True)
         return cast(RedriveDeadLettersResponse, self._send(request))
@@ -2093,8 +2119,9 @@ class Admin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
-        time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
-            from when a packet may first be delivered. Expired packets become dead letters of this group.
+        time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
+            limit. It counts from the time when a packet may first be delivered. Expired packets become dead
+            letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
@@ -2109,28 +2136,29 @@ class Admin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
-            percent. Repositories are chosen by name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories. The value is a percentage
+            such as "2.5%". Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
-            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when, at one node, more than this
+            share of its recent settlements are failures. The value is a percentage such as "2.5%". If it is
+            0, failures never stop the variant.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
         paused: Paused stops new leases. Packets go on arriving for the group, and open leases can be
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
-            packet of its repository has the same value. Empty delivers every packet.
+            packet of its repository has the same value. If this setting is empty, every packet is delivered.
         debounce: Debounce delays a packet until no later packet with the same newest_by value has
             arrived for this long.
         debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
             replaced; 0 means no limit.
-        stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
-            attempt is charged.
+        stop_superseded: If stop_superseded is true, a packet is superseded even while a worker holds it.
+            Its lease ends, and no attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
-        budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
-            no limit. It is set like rate_limit.
+        budget: Budget limits the total cost of the packets that are delivered within any budget_period;
+            0 means no limit. It is set like rate_limit.
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
@@ -2184,8 +2212,9 @@ class Admin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
-        time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
-            from when a packet may first be delivered. Expired packets become dead letters of this group.
+        time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
+            limit. It counts from the time when a packet may first be delivered. Expired packets become dead
+            letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
@@ -2200,28 +2229,29 @@ class Admin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
-            percent. Repositories are chosen by name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories. The value is a percentage
+            such as "2.5%". Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
-            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when, at one node, more than this
+            share of its recent settlements are failures. The value is a percentage such as "2.5%". If it is
+            0, failures never stop the variant.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
         paused: Paused stops new leases. Packets go on arriving for the group, and open leases can be
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
-            packet of its repository has the same value. Empty delivers every packet.
+            packet of its repository has the same value. If this setting is empty, every packet is delivered.
         debounce: Debounce delays a packet until no later packet with the same newest_by value has
             arrived for this long.
         debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
             replaced; 0 means no limit.
-        stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
-            attempt is charged.
+        stop_superseded: If stop_superseded is true, a packet is superseded even while a worker holds it.
+            Its lease ends, and no attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
-        budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
-            no limit. It is set like rate_limit.
+        budget: Budget limits the total cost of the packets that are delivered within any budget_period;
+            0 means no limit. It is set like rate_limit.
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
@@ -2271,13 +2301,14 @@ class Admin:
         returns one page. A page includes each group's counts and flow, which may be a few seconds old.
 
         counts: Counts also requests each group's counts, for which all partitions are asked.
-        by: By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind".
-            With "behind", groups that are stalled or falling behind come first, sorted by their oldest
-            packet. The groups that need longest to catch up follow. A key with only the read permission gets
-            a page sorted by name, without counts and flow.
-        contains: Contains selects the groups that have this text in their names. Case is ignored.
+        by: The field `by` is the sort order: "name" (the default), "dead" (most dead letters first) or
+            "behind". With "behind", groups that are stalled or falling behind come first, sorted by their
+            oldest packet. The groups that need longest to catch up follow. A key with only the read
+            permission gets a page sorted by name, without counts and flow.
+        contains: If `contains` is set, only groups whose names contain this text are returned. Case is
+            ignored.
         limit: Limit is the page size: at most 1,000; 0 means 100.
-        offset: Offset is the number of groups before the page.
+        offset: Offset is the number of groups to skip before the page begins.
         """
         request = Request("GET", "/v1/groups", (), {"counts": counts, "by": by, "contains": contains, "limit": limit, "offset": offset}, None, "ListGroupsRequest", "ListGroupsResponse", True, False)
         return cast(ListGroupsResponse, self._send(request))
@@ -2295,8 +2326,8 @@ class Admin:
         self,
         group: str,
     ) -> GetGroupHistoryResponse:
-        """GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its
-        demand.
+        """GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a
+        forecast of its demand.
         """
         request = Request("GET", "/v1/groups/{}/history", (group,), {}, None, "GetGroupHistoryRequest", "GetGroupHistoryResponse", True, False)
         return cast(GetGroupHistoryResponse, self._send(request))
@@ -2356,11 +2387,11 @@ class Admin:
         *,
         limit: int | None = None,
     ) -> ListStuckRepositoriesResponse:
-        """ListStuckRepositories returns the repositories in which a group makes no progress without
-        intervention, and the causes. It reads indexes, so its cost does not depend on the number of
-        repositories.
+        """ListStuckRepositories returns the repositories in which a group makes no progress unless somebody
+        acts. It also returns the cause for each. It reads indexes, so its cost does not depend on the number
+        of repositories.
 
-        limit: Limit is the most repositories to return: at most 100; 0 means 20.
+        limit: Limit is the maximum number of repositories to return: at most 100; 0 means 20.
         """
         request = Request("GET", "/v1/groups/{}/stuck", (group,), {"limit": limit}, None, "ListStuckRepositoriesRequest", "ListStuckRepositoriesResponse", True, False)
         return cast(ListStuckRepositoriesResponse, self._send(request))
@@ -2393,8 +2424,9 @@ class Admin:
 
         wait_ms: WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no
             wait.
-        forgotten: Forgotten makes the call accept an unknown packet_id. Use it for a packet that was
-            refused, or was settled before the dedup window. The call then cannot detect a mistyped id.
+        forgotten: If `forgotten` is true, the call accepts an unknown packet_id. Use it for a packet
+            that was refused, or was settled before the dedup window. The call then cannot detect a mistyped
+            id.
         """
         request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "forgotten": forgotten, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
         return cast(ErasePacketResponse, self._send(request))
@@ -2545,7 +2577,8 @@ class Admin:
         """ListSchedules returns the schedules, sorted by name.
 
         cursor: Cursor continues a previous call; empty starts at the beginning.
-        limit: Limit is the page size: at most 256; 0 means 256. A page of large packets is shorter.
+        limit: Limit is the page size: at most 256; 0 means 256. A page may have fewer schedules if their
+            packets are large.
         """
         request = Request("GET", "/v1/schedules", (), {"cursor": cursor, "limit": limit}, None, "ListSchedulesRequest", "ListSchedulesResponse", True, False)
         return cast(ListSchedulesResponse, self._send(request))
@@ -2595,13 +2628,14 @@ class Admin:
         all: bool | None = None,
         limit: int | None = None,
     ) -> ListSlowPacketsResponse:
-        """ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each
-        node remembers up to ten repositories of each group, and forgets them when it restarts.
+        """ListSlowPackets returns the slowest packets of the last 15 minutes, and how long each stage took. For
+        each group, a node remembers the packets of up to ten repositories, and forgets them when it restarts.
 
-        group: Group selects one group's packets; empty selects all groups.
-        all: All selects all namespaces instead of only the call's namespace. It needs a cluster-wide
-            key.
-        limit: Limit is at most 200; 0 means 20.
+        group: If `group` is set, only that group's packets are returned. Otherwise the packets of all
+            groups are returned.
+        all: If `all` is true, the response covers all namespaces instead of only the call's namespace.
+            This needs a cluster-wide key.
+        limit: Limit is the maximum number of packets to return: at most 200; 0 means 20.
         """
         request = Request("GET", "/v1/slow", (), {"group": group, "all": all, "limit": limit}, None, "ListSlowPacketsRequest", "ListSlowPacketsResponse", True, False)
         return cast(ListSlowPacketsResponse, self._send(request))
@@ -2615,7 +2649,7 @@ class Admin:
         nodes and of all namespaces. A namespace's key gets only the findings that concern its namespace. If
         nodes are unreachable, the call still succeeds, and lists the checks that it could not make.
 
-        limit: Limit is the most findings to return: at most 1,000; 0 means 50.
+        limit: Limit is the maximum number of findings to return: at most 1,000; 0 means 50.
         """
         request = Request("GET", "/v1/findings", (), {"limit": limit}, None, "ListFindingsRequest", "ListFindingsResponse", True, False)
         return cast(ListFindingsResponse, self._send(request))
@@ -2628,7 +2662,8 @@ class Admin:
         """GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only
         the figures of its namespace.
 
-        since: Since omits the points up to this time. Pass the previous response's next_since.
+        since: If `since` is set, only later points are returned. Pass the previous response's
+            next_since.
         """
         request = Request("GET", "/v1/figures", (), {"since": since}, None, "GetFiguresRequest", "GetFiguresResponse", True, False)
         return cast(GetFiguresResponse, self._send(request))
@@ -2684,8 +2719,8 @@ class Admin:
         *,
         undo: bool | None = None,
     ) -> DrainZoneResponse:
-        """DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
-        returns once the request is recorded, before the leaders have moved.
+        """DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas.
+        The call returns once the request is recorded, before the leaders have moved.
 
         undo: Undo cancels an earlier drain.
         """
@@ -2717,8 +2752,8 @@ class Admin:
         expires: Expires is the key's lifetime. 0 means that it never expires.
         webhook_secret: WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one
             is generated.
-        cluster: Cluster selects the cluster-wide keys instead of the keys of the call's namespace.
-            Cluster-wide keys may have the permissions admin, monitor and read.
+        cluster: If `cluster` is true, the request applies to the cluster-wide keys instead of the keys
+            of the call's namespace. Cluster-wide keys may have the permissions admin, monitor and read.
         """
         request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
         return cast(CreateKeyResponse, self._send(request))
@@ -2774,9 +2809,9 @@ class Admin:
         cursor: str | None = None,
         prefix: str | None = None,
     ) -> ListKeysResponse:
-        """ListKeys lists the keys of a namespace, or those of the whole cluster, sorted by name.
+        """ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 
-        limit: Limit is the page size; 0 means all keys, which are at most 1,000.
+        limit: Limit is the page size. If it is 0, all keys are returned. There are at most 1,000 keys.
         cursor: Cursor continues a previous call; empty starts at the beginning.
         prefix: Prefix selects the keys whose names begin with it.
         """
@@ -2794,7 +2829,7 @@ class Admin:
         cursor: str | None = None,
         newest_first: bool | None = None,
     ) -> ListAuditResponse:
-        """ListAudit lists the audit records, by default oldest first.
+        """ListAudit lists the audit records. By default, the oldest record comes first.
 
         key_name: Key selects the records of the key with this name.
         all: All selects the records of all namespaces and of the cluster itself, instead of those of the
@@ -2821,8 +2856,8 @@ class AsyncAdmin:
         """LookupPacket returns one packet and its state in each group.
 
         group: Group, if set, limits the response to this group.
-        preview: Preview, if set, requests only this many bytes of the decompressed content and of each
-            result. It is at most 8,388,608.
+        preview: If `preview` is set, only this many bytes of the decompressed content and of each result
+            are returned. The maximum is 8,388,608.
         """
         request = Request("GET", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group, "preview": preview}, None, "LookupPacketRequest", "LookupPacketResponse", True, False)
         return cast(LookupPacketResponse, await self._send(request))
@@ -2853,13 +2888,14 @@ class AsyncAdmin:
         from_: int | None = None,
         limit: int | None = None,
     ) -> ReadLaneResponse:
-        """ReadLane returns the states of consecutive packets of a repository in one group, without their
-        contents. Ids, kinds and errors need the permission read for the repository.
+        """ReadLane returns, for one group, the states of consecutive packets of a repository. It returns no
+        contents. Ids, kinds and errors are included only if the key has the `read` permission for the
+        repository.
 
-        group: Group is optional. Without a group, stored packets have the state "waiting", and all other
-            packets "passed".
-        from_: From is the first sequence to return. With 0, the page starts shortly before the group's
-            next packet. If there is no next packet, the page ends with the newest packet.
+        group: Group is optional. If it is empty, stored packets have the state "waiting", and all other
+            packets have the state "passed".
+        from_: The field `from` is the first sequence to return. If it is 0, the page starts shortly
+            before the group's next packet. If there is no next packet, the page ends with the newest packet.
         limit: Limit is the page size: at most 200; 0 means 50.
         """
         request = Request("GET", "/v1/lane", (), {"repo": repo, "group": group, "from": from_, "limit": limit}, None, "ReadLaneRequest", "ReadLaneResponse", True, False)
@@ -2878,12 +2914,12 @@ class AsyncAdmin:
         packets. Matches are sorted by name. Each call does a limited amount of work, so it may return a
         cursor but no matches.
 
-        prefix: Prefix selects names that begin with this text, case-sensitively. No other condition
-            makes the search faster.
-        contains: Contains selects names that contain this text. Case is ignored.
-        packet_id: PacketID is the id of a packet that waits, or was accepted within the dedup window. It
-            needs the permission read.
-        limit: Limit is the most matches to return: at most 1,000; 0 means 100.
+        prefix: If `prefix` is set, only names that begin with it match. Case matters. This is the only
+            condition that makes the search faster.
+        contains: If `contains` is set, only names that contain this text match. Case is ignored.
+        packet_id: PacketID finds a packet by its id, if the packet still waits or was accepted within
+            the dedup window. This needs the `read` permission.
+        limit: Limit is the maximum number of matches to return: at most 1,000; 0 means 100.
         """
         request = Request("GET", "/v1/search/repos", (), {"prefix": prefix, "contains": contains, "packet_id": packet_id, "limit": limit, "cursor": cursor}, None, "SearchRepositoriesRequest", "SearchRepositoriesResponse", True, False)
         return cast(SearchRepositoriesResponse, await self._send(request))
@@ -2899,8 +2935,8 @@ class AsyncAdmin:
         """SearchPackets finds a text in one repository's stored packets and dead letters, lowest sequence
         first. Each call does a limited amount of work, so it may return a cursor but no matches.
 
-        text: Text has 1 to 256 bytes of UTF-8. Case is ignored.
-        limit: Limit is the most matches to return: at most 1,000; 0 means 100.
+        text: Text is the text to search for. It must be 1 to 256 bytes of UTF-8. Case is ignored.
+        limit: Limit is the maximum number of matches to return: at most 1,000; 0 means 100.
         """
         request = Request("GET", "/v1/search/packets", (), {"repo": repo, "text": text, "limit": limit, "cursor": cursor}, None, "SearchPacketsRequest", "SearchPacketsResponse", True, False)
         return cast(SearchPacketsResponse, await self._send(request))
@@ -2960,11 +2996,12 @@ class AsyncAdmin:
             sets no bound.
         until: Since and until bound the time at which the packets became dead letters. An absent value
             sets no bound.
-        error_group: ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be
-            short or empty although it has a cursor.
-        error_text: ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be
-            short or empty although it has a cursor.
-        export: Export makes the response use the field `lines` instead of the field `dead`.
+        error_group: ErrorGroup and error_text are as in CountDeadLettersRequest. If either is set, a
+            page may be short or empty even though it has a cursor.
+        error_text: ErrorGroup and error_text are as in CountDeadLettersRequest. If either is set, a page
+            may be short or empty even though it has a cursor.
+        export: If `export` is true, the dead letters are returned in the field `lines` instead of the
+            field `dead`.
         """
         request = Request("GET", "/v1/groups/{}/dead", (group,), {"repo": repo, "reason": reason, "limit": limit, "cursor": cursor, "since": since, "until": until, "error_group": error_group, "error_text": error_text, "export": export}, None, "ListDeadLettersRequest", "ListDeadLettersResponse", True, False)
         return cast(ListDeadLettersResponse, await self._send(request))
@@ -3016,9 +3053,9 @@ class AsyncAdmin:
 
         repo_id: RepoId selects one repository; empty selects all.
         sequence: Sequence selects one dead letter of repo_id; 0 selects all.
-        reason: Reason selects dead letters with this reason; empty selects all. Over gRPC, put "+"
-            before it if and only if you set error_group, error_text or letters: older nodes then refuse the
-            request instead of ignoring them.
+        reason: If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+"
+            before it if and only if you set error_group, error_text or `letters`. The "+" makes older nodes
+            refuse the request instead of ignoring those fields.
         rate: Rate limits the redrives per second; 0 means no limit.
         limit: Limit is the most dead letters to examine; 0 means all.
         cursor: Cursor continues a previous call; empty starts at the beginning.
@@ -3026,8 +3063,8 @@ class AsyncAdmin:
         since: Since selects packets that became dead at or after this time.
         error_group: ErrorGroup and error_text are as in CountDeadLettersRequest.
         error_text: ErrorGroup and error_text are as in CountDeadLettersRequest.
-        letters: Letters selects up to 1,000 dead letters by name, instead of repo_id, sequence, limit
-            and cursor.
+        letters: Letters lists up to 1,000 individual dead letters to select. Use it instead of repo_id,
+            sequence, limit and cursor.
         """
         request = Request("POST", "/v1/groups/{}/dead/redrive", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "reason": reason, "rate": rate, "limit": limit, "cursor": cursor, "until": until, "since": since, "error_group": error_group, "error_text": error_text, "letters": letters}, "RedriveDeadLettersRequest", "RedriveDeadLettersResponse", False, True)
         return cast(RedriveDeadLettersResponse, await self._send(request))
@@ -3100,8 +3137,9 @@ class AsyncAdmin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
-        time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
-            from when a packet may first be delivered. Expired packets become dead letters of this group.
+        time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
+            limit. It counts from the time when a packet may first be delivered. Expired packets become dead
+            letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
@@ -3116,28 +3154,29 @@ class AsyncAdmin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
-            percent. Repositories are chosen by name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories. The value is a percentage
+            such as "2.5%". Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
-            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when, at one node, more than this
+            share of its recent settlements are failures. The value is a percentage such as "2.5%". If it is
+            0, failures never stop the variant.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
         paused: Paused stops new leases. Packets go on arriving for the group, and open leases can be
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
-            packet of its repository has the same value. Empty delivers every packet.
+            packet of its repository has the same value. If this setting is empty, every packet is delivered.
         debounce: Debounce delays a packet until no later packet with the same newest_by value has
             arrived for this long.
         debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
             replaced; 0 means no limit.
-        stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
-            attempt is charged.
+        stop_superseded: If stop_superseded is true, a packet is superseded even while a worker holds it.
+            Its lease ends, and no attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
-        budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
-            no limit. It is set like rate_limit.
+        budget: Budget limits the total cost of the packets that are delivered within any budget_period;
+            0 means no limit. It is set like rate_limit.
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
@@ -3191,8 +3230,9 @@ class AsyncAdmin:
         max_batch: MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or
             more, a lease may grow beyond it.
         order_policy: OrderPolicy is the effect of a dead letter on the later packets of its repository.
-        time_to_live: TimeToLive applies to packets that have none of their own; 0 means none. It counts
-            from when a packet may first be delivered. Expired packets become dead letters of this group.
+        time_to_live: TimeToLive applies to packets that do not set their own time to live; 0 means no
+            limit. It counts from the time when a packet may first be delivered. Expired packets become dead
+            letters of this group.
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
@@ -3207,28 +3247,29 @@ class AsyncAdmin:
         variant: Variant names the workers that get a share of the group's repositories. An empty string
             removes the variant. While none of its workers is connected, the other workers get all
             repositories.
-        variant_share: VariantShare is the variant's share of the repositories, in hundredths of a
-            percent. Repositories are chosen by name, so raising the share only adds repositories.
+        variant_share: VariantShare is the variant's share of the repositories. The value is a percentage
+            such as "2.5%". Repositories are chosen by name, so raising the share only adds repositories.
         variant_match: VariantMatch has the form name=value. A repository moves to the variant with its
             first packet that has this metadata. Empty matches nothing.
-        variant_max_failures: VariantMaxFailures stops the variant when its recent failure rate at one
-            node exceeds this value. It is in hundredths of a percent of the settlements; 0 means never.
+        variant_max_failures: VariantMaxFailures stops the variant when, at one node, more than this
+            share of its recent settlements are failures. The value is a percentage such as "2.5%". If it is
+            0, failures never stop the variant.
         repos: Repos selects the repositories that the group takes, and kinds the kinds of packets. A
             pattern is an exact name, or a prefix that ends in *. One that starts with ! excludes. Without a
             pattern that includes, everything is included. Neither can be changed later.
         paused: Paused stops new leases. Packets go on arriving for the group, and open leases can be
             settled.
         newest_by: NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later
-            packet of its repository has the same value. Empty delivers every packet.
+            packet of its repository has the same value. If this setting is empty, every packet is delivered.
         debounce: Debounce delays a packet until no later packet with the same newest_by value has
             arrived for this long.
         debounce_max: DebounceMax limits the debounce delay, counted from the oldest packet that was
             replaced; 0 means no limit.
-        stop_superseded: StopSuperseded also supersedes a packet in flight. Its lease ends, and no
-            attempt is charged.
+        stop_superseded: If stop_superseded is true, a packet is superseded even while a worker holds it.
+            Its lease ends, and no attempt is charged.
         rate_period: RatePeriod is the window of rate_limit, from a second to a day. 0 means a second.
-        budget: Budget limits the sum of the costs that are delivered within any budget_period; 0 means
-            no limit. It is set like rate_limit.
+        budget: Budget limits the total cost of the packets that are delivered within any budget_period;
+            0 means no limit. It is set like rate_limit.
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
@@ -3278,13 +3319,14 @@ class AsyncAdmin:
         returns one page. A page includes each group's counts and flow, which may be a few seconds old.
 
         counts: Counts also requests each group's counts, for which all partitions are asked.
-        by: By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind".
-            With "behind", groups that are stalled or falling behind come first, sorted by their oldest
-            packet. The groups that need longest to catch up follow. A key with only the read permission gets
-            a page sorted by name, without counts and flow.
-        contains: Contains selects the groups that have this text in their names. Case is ignored.
+        by: The field `by` is the sort order: "name" (the default), "dead" (most dead letters first) or
+            "behind". With "behind", groups that are stalled or falling behind come first, sorted by their
+            oldest packet. The groups that need longest to catch up follow. A key with only the read
+            permission gets a page sorted by name, without counts and flow.
+        contains: If `contains` is set, only groups whose names contain this text are returned. Case is
+            ignored.
         limit: Limit is the page size: at most 1,000; 0 means 100.
-        offset: Offset is the number of groups before the page.
+        offset: Offset is the number of groups to skip before the page begins.
         """
         request = Request("GET", "/v1/groups", (), {"counts": counts, "by": by, "contains": contains, "limit": limit, "offset": offset}, None, "ListGroupsRequest", "ListGroupsResponse", True, False)
         return cast(ListGroupsResponse, await self._send(request))
@@ -3302,8 +3344,8 @@ class AsyncAdmin:
         self,
         group: str,
     ) -> GetGroupHistoryResponse:
-        """GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its
-        demand.
+        """GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a
+        forecast of its demand.
         """
         request = Request("GET", "/v1/groups/{}/history", (group,), {}, None, "GetGroupHistoryRequest", "GetGroupHistoryResponse", True, False)
         return cast(GetGroupHistoryResponse, await self._send(request))
@@ -3363,11 +3405,11 @@ class AsyncAdmin:
         *,
         limit: int | None = None,
     ) -> ListStuckRepositoriesResponse:
-        """ListStuckRepositories returns the repositories in which a group makes no progress without
-        intervention, and the causes. It reads indexes, so its cost does not depend on the number of
-        repositories.
+        """ListStuckRepositories returns the repositories in which a group makes no progress unless somebody
+        acts. It also returns the cause for each. It reads indexes, so its cost does not depend on the number
+        of repositories.
 
-        limit: Limit is the most repositories to return: at most 100; 0 means 20.
+        limit: Limit is the maximum number of repositories to return: at most 100; 0 means 20.
         """
         request = Request("GET", "/v1/groups/{}/stuck", (group,), {"limit": limit}, None, "ListStuckRepositoriesRequest", "ListStuckRepositoriesResponse", True, False)
         return cast(ListStuckRepositoriesResponse, await self._send(request))
@@ -3400,8 +3442,9 @@ class AsyncAdmin:
 
         wait_ms: WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no
             wait.
-        forgotten: Forgotten makes the call accept an unknown packet_id. Use it for a packet that was
-            refused, or was settled before the dedup window. The call then cannot detect a mistyped id.
+        forgotten: If `forgotten` is true, the call accepts an unknown packet_id. Use it for a packet
+            that was refused, or was settled before the dedup window. The call then cannot detect a mistyped
+            id.
         """
         request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"wait_ms": wait_ms, "forgotten": forgotten, "erase": "true"}, None, "ErasePacketRequest", "ErasePacketResponse", False, True)
         return cast(ErasePacketResponse, await self._send(request))
@@ -3552,7 +3595,8 @@ class AsyncAdmin:
         """ListSchedules returns the schedules, sorted by name.
 
         cursor: Cursor continues a previous call; empty starts at the beginning.
-        limit: Limit is the page size: at most 256; 0 means 256. A page of large packets is shorter.
+        limit: Limit is the page size: at most 256; 0 means 256. A page may have fewer schedules if their
+            packets are large.
         """
         request = Request("GET", "/v1/schedules", (), {"cursor": cursor, "limit": limit}, None, "ListSchedulesRequest", "ListSchedulesResponse", True, False)
         return cast(ListSchedulesResponse, await self._send(request))
@@ -3602,13 +3646,14 @@ class AsyncAdmin:
         all: bool | None = None,
         limit: int | None = None,
     ) -> ListSlowPacketsResponse:
-        """ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each
-        node remembers up to ten repositories of each group, and forgets them when it restarts.
+        """ListSlowPackets returns the slowest packets of the last 15 minutes, and how long each stage took. For
+        each group, a node remembers the packets of up to ten repositories, and forgets them when it restarts.
 
-        group: Group selects one group's packets; empty selects all groups.
-        all: All selects all namespaces instead of only the call's namespace. It needs a cluster-wide
-            key.
-        limit: Limit is at most 200; 0 means 20.
+        group: If `group` is set, only that group's packets are returned. Otherwise the packets of all
+            groups are returned.
+        all: If `all` is true, the response covers all namespaces instead of only the call's namespace.
+            This needs a cluster-wide key.
+        limit: Limit is the maximum number of packets to return: at most 200; 0 means 20.
         """
         request = Request("GET", "/v1/slow", (), {"group": group, "all": all, "limit": limit}, None, "ListSlowPacketsRequest", "ListSlowPacketsResponse", True, False)
         return cast(ListSlowPacketsResponse, await self._send(request))
@@ -3622,7 +3667,7 @@ class AsyncAdmin:
         nodes and of all namespaces. A namespace's key gets only the findings that concern its namespace. If
         nodes are unreachable, the call still succeeds, and lists the checks that it could not make.
 
-        limit: Limit is the most findings to return: at most 1,000; 0 means 50.
+        limit: Limit is the maximum number of findings to return: at most 1,000; 0 means 50.
         """
         request = Request("GET", "/v1/findings", (), {"limit": limit}, None, "ListFindingsRequest", "ListFindingsResponse", True, False)
         return cast(ListFindingsResponse, await self._send(request))
@@ -3635,7 +3680,8 @@ class AsyncAdmin:
         """GetFigures returns the cluster's traffic and latencies in the last hour. A namespace's key gets only
         the figures of its namespace.
 
-        since: Since omits the points up to this time. Pass the previous response's next_since.
+        since: If `since` is set, only later points are returned. Pass the previous response's
+            next_since.
         """
         request = Request("GET", "/v1/figures", (), {"since": since}, None, "GetFiguresRequest", "GetFiguresResponse", True, False)
         return cast(GetFiguresResponse, await self._send(request))
@@ -3691,8 +3737,8 @@ class AsyncAdmin:
         *,
         undo: bool | None = None,
     ) -> DrainZoneResponse:
-        """DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It
-        returns once the request is recorded, before the leaders have moved.
+        """DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas.
+        The call returns once the request is recorded, before the leaders have moved.
 
         undo: Undo cancels an earlier drain.
         """
@@ -3724,8 +3770,8 @@ class AsyncAdmin:
         expires: Expires is the key's lifetime. 0 means that it never expires.
         webhook_secret: WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one
             is generated.
-        cluster: Cluster selects the cluster-wide keys instead of the keys of the call's namespace.
-            Cluster-wide keys may have the permissions admin, monitor and read.
+        cluster: If `cluster` is true, the request applies to the cluster-wide keys instead of the keys
+            of the call's namespace. Cluster-wide keys may have the permissions admin, monitor and read.
         """
         request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
         return cast(CreateKeyResponse, await self._send(request))
@@ -3781,9 +3827,9 @@ class AsyncAdmin:
         cursor: str | None = None,
         prefix: str | None = None,
     ) -> ListKeysResponse:
-        """ListKeys lists the keys of a namespace, or those of the whole cluster, sorted by name.
+        """ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name.
 
-        limit: Limit is the page size; 0 means all keys, which are at most 1,000.
+        limit: Limit is the page size. If it is 0, all keys are returned. There are at most 1,000 keys.
         cursor: Cursor continues a previous call; empty starts at the beginning.
         prefix: Prefix selects the keys whose names begin with it.
         """
@@ -3801,7 +3847,7 @@ class AsyncAdmin:
         cursor: str | None = None,
         newest_first: bool | None = None,
     ) -> ListAuditResponse:
-        """ListAudit lists the audit records, by default oldest first.
+        """ListAudit lists the audit records. By default, the oldest record comes first.
 
         key_name: Key selects the records of the key with this name.
         all: All selects the records of all namespaces and of the cluster itself, instead of those of the

@@ -12,11 +12,11 @@ import type { Receipt } from "./wire/publish.js";
 import type { AcrossOptions, WorkOptions } from "./work/options.js";
 import type { AcrossHandler, BatchHandler, Handler } from "./work/packet.js";
 export interface ClientOptions extends AccessOptions, CompressionOptions, TracingOptions {
-    /** How long a publish or another call keeps trying. Default: 60 s. `Infinity` never gives up. */
+    /** How long a publish or another call keeps trying. Default: 60 s. Pass `Infinity` to retry without a limit. */
     timeoutMs?: number | undefined;
     /**
-     * A stable name for this publisher. Its first publish fences every earlier process with the name. That does not
-     * deduplicate across restarts: a packet's `id` does. Default: a random name.
+     * A stable name for this publisher. Its first publish fences every earlier process that uses the same name. The name does not
+     * deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
      */
     producer?: string | undefined;
     /** The window is full once this many packets wait for their receipts. Default: 4,096. */
@@ -26,7 +26,7 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
 }
 export interface PublishOptions extends PacketOptions, CallOptions {
 }
-/** A packet of a batch: its content alone, or with its options. */
+/** A packet of a batch. It is either just the content, or an object that has the content and the options. */
 export type BatchItem = Content | (PacketOptions & {
     content: Content;
 });
@@ -42,7 +42,7 @@ export interface GroupOptions extends CallOptions {
 /** A client of one Waystation cluster. It connects when it is first used. Create one and share it. */
 export declare class Client {
     #private;
-    /** Groups, repositories, dead letters, namespaces, schedules, keys and the cluster: one method for each route of the API. */
+    /** Manages groups, repositories, dead letters, namespaces, schedules, keys and the cluster. It has one method for each route of the API. */
     readonly admin: Admin;
     /**
      * @param address The HTTP port of one or more nodes: `"a:7401,b:7401"` or an array. Default: `WAYSTATION_ADDR`, or else
@@ -51,8 +51,8 @@ export declare class Client {
     constructor(address?: string | readonly string[], options?: ClientOptions);
     /**
      * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined, and a repository's packets
-     * are stored in the order of the calls, each once. The content is copied at once. Failures are retried for `timeoutMs`.
-     * After an OutcomeUnknownError, or an abort, the packet may be stored. After any other error it is not.
+     * are stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
+     * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
      */
     publish(repo: string, content: Content, options?: PublishOptions): Promise<Receipt>;
     /**
@@ -61,13 +61,13 @@ export declare class Client {
      */
     publishBatch(repo: string, items: Iterable<BatchItem>, options?: CallOptions): Promise<Receipt[]>;
     /**
-     * Publishes all packets of a source, to any repositories, and resolves with their number once all are durable. It reads the
-     * source as the window has room, and is the fastest way to publish. If a packet fails, no later one of its repository is
-     * accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies
-     * to each packet.
+     * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way to publish.
+     * The packets may belong to different repositories, and are read only while the window has room. If a packet fails, no later packet
+     * of its repository is accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError.
+     * `timeoutMs` applies to each packet.
      */
     publishMany(packets: Iterable<RepoPacket> | AsyncIterable<RepoPacket>, options?: PublishManyOptions): Promise<number>;
-    /** Whether the window is full. `publish` still queues packets then, so a loop should wait for `room`. */
+    /** Whether the window is full. `publish` still queues packets then, so a loop that publishes should await `room()`. */
     get full(): boolean;
     /** Resolves once the window is not full. */
     room(options?: Pick<CallOptions, "signal">): Promise<void>;
@@ -83,7 +83,7 @@ export declare class Client {
      * Returns a packet's state in a group, and its result. It waits up to `waitMs` while the packet is pending. It rejects with
      * a NotFoundError if there is no such packet or group.
      *
-     * @param packet A number is a sequence, and a string is an id.
+     * @param packet The packet's sequence (a number) or its id (a string).
      */
     result(repo: string, packet: number | string, options: GroupOptions & {
         waitMs?: number | undefined;
@@ -93,9 +93,9 @@ export declare class Client {
      * even if a node fails. `timeoutMs` limits only the time during which no node is reachable.
      */
     follow(repo: string, packet: number | string, options: GroupOptions): AsyncGenerator<OutputEvent, void>;
-    /** Withdraws a packet from all groups that have not settled it, or from one. If it is too late, `cancelled` is false. */
+    /** Withdraws a packet from `options.group`, or by default from all groups that have not settled it. If it is too late, `cancelled` is false. */
     cancel(repo: string, packet: number | string, options?: Partial<GroupOptions>): Promise<CancelPacketResponse>;
-    /** Iterates over a group's dead letters. `admin` redrives and discards them. */
+    /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
     deadLetters(group: string, options?: Omit<ListDeadLettersRequest, "cursor"> & CallOptions): AsyncGenerator<DeadLetter, void>;
     /**
      * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run one
@@ -108,8 +108,8 @@ export declare class Client {
     /** Like `work`, but each call gets up to `size` packets of different repositories. */
     workAcross(group: string, handler: AcrossHandler, options?: AcrossOptions): Promise<void>;
     /**
-     * Drains the workers, sends the queued packets, and ends all other calls. Packets that have no receipt after `timeoutMs`
-     * fail. A program need not call this, unless it ends with `process.exit`.
+     * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after `timeoutMs`.
+     * A program needs to call this only if it ends with `process.exit`.
      */
     close(options?: Pick<CallOptions, "timeoutMs">): Promise<void>;
     [Symbol.asyncDispose](): Promise<void>;

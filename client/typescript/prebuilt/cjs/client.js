@@ -37,7 +37,7 @@ const NO_OPTIONS = {};
 class Client {
     /** @internal */
     static platform = web_platform_js_1.webPlatform;
-    /** Groups, repositories, dead letters, namespaces, schedules, keys and the cluster: one method for each route of the API. */
+    /** Manages groups, repositories, dead letters, namespaces, schedules, keys and the cluster. It has one method for each route of the API. */
     admin;
     #connection;
     #compression;
@@ -74,8 +74,8 @@ class Client {
     }
     /**
      * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined, and a repository's packets
-     * are stored in the order of the calls, each once. The content is copied at once. Failures are retried for `timeoutMs`.
-     * After an OutcomeUnknownError, or an abort, the packet may be stored. After any other error it is not.
+     * are stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
+     * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
      */
     publish(repo, content, options = NO_OPTIONS) {
         return new Promise((resolve, reject) => {
@@ -118,10 +118,10 @@ class Client {
         return (0, batch_js_1.publishBatch)(this.#publisher, packets, options);
     }
     /**
-     * Publishes all packets of a source, to any repositories, and resolves with their number once all are durable. It reads the
-     * source as the window has room, and is the fastest way to publish. If a packet fails, no later one of its repository is
-     * accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies
-     * to each packet.
+     * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way to publish.
+     * The packets may belong to different repositories, and are read only while the window has room. If a packet fails, no later packet
+     * of its repository is accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError.
+     * `timeoutMs` applies to each packet.
      */
     async publishMany(packets, options = {}) {
         checkCall(options, PUBLISH_MANY_OPTIONS);
@@ -134,7 +134,7 @@ class Client {
         };
         return (0, many_js_1.publishMany)(this.#publisher, this.#window, packets, encode, options);
     }
-    /** Whether the window is full. `publish` still queues packets then, so a loop should wait for `room`. */
+    /** Whether the window is full. `publish` still queues packets then, so a loop that publishes should await `room()`. */
     get full() {
         return this.#window.full;
     }
@@ -163,7 +163,7 @@ class Client {
      * Returns a packet's state in a group, and its result. It waits up to `waitMs` while the packet is pending. It rejects with
      * a NotFoundError if there is no such packet or group.
      *
-     * @param packet A number is a sequence, and a string is an id.
+     * @param packet The packet's sequence (a number) or its id (a string).
      */
     async result(repo, packet, options) {
         checkGroupCall(options, RESULT_OPTIONS);
@@ -177,7 +177,7 @@ class Client {
         checkGroupCall(options, GROUP_OPTIONS);
         yield* (0, follow_js_1.follow)(this.#connection, (0, call_js_1.resultPath)(repo, packet, options.group, "/output"), options);
     }
-    /** Withdraws a packet from all groups that have not settled it, or from one. If it is too late, `cancelled` is false. */
+    /** Withdraws a packet from `options.group`, or by default from all groups that have not settled it. If it is too late, `cancelled` is false. */
     async cancel(repo, packet, options = {}) {
         checkCall(options, GROUP_OPTIONS);
         const { group, ...rest } = options;
@@ -185,7 +185,7 @@ class Client {
             throw (0, errors_js_1.invalid)("group", "is empty: name a group, or leave it out for all groups");
         return this.admin.cancelPacket(repo, packet, { group }, rest);
     }
-    /** Iterates over a group's dead letters. `admin` redrives and discards them. */
+    /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
     async *deadLetters(group, options = {}) {
         const { signal, timeoutMs, ...filter } = options;
         let cursor;
@@ -212,8 +212,8 @@ class Client {
         return this.#workers.workAcross(group, handler, options);
     }
     /**
-     * Drains the workers, sends the queued packets, and ends all other calls. Packets that have no receipt after `timeoutMs`
-     * fail. A program need not call this, unless it ends with `process.exit`.
+     * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after `timeoutMs`.
+     * A program needs to call this only if it ends with `process.exit`.
      */
     async close(options = {}) {
         (0, check_js_1.checkOptions)(options, CLOSE_OPTIONS);

@@ -17,7 +17,7 @@ class Compression {
             throw (0, errors_js_1.invalid)("compression", this.encoding === "zstd" ? NO_ZSTD : `${JSON.stringify(this.encoding)} is not valid: use "gzip" or "zstd"`);
         }
     }
-    /** Compresses with `encoding`, which must be set. */
+    /** Compresses the content. Call this only if `this.encoding` is set. */
     compress(content) {
         return this.codecs[this.encoding].compress(content);
     }

@@ -5,18 +5,18 @@ export interface ErrorDetails {
     expectedSequence?: number;
     cause?: unknown;
 }
-/** A refusal by the node or by the client's own checks, or the failure to reach a node. */
+/** Thrown if a node or the client's own checks refuse a request, or if no node can be reached. */
 export declare class WaystationError extends Error {
     name: string;
     /** The error code, such as `INVALID_ARGUMENT`. The common codes have a subclass. */
     readonly code: string;
     /** The part of the request that is at fault, or "". */
     readonly field: string;
-    /** The message without the field. */
+    /** The error message without the name of the field. */
     readonly detail: string;
-    /** How long the node asks to wait before a retry, or 0. */
+    /** How long the client should wait before a retry. It is 0 if the node asked for no delay. */
     readonly retryAfterMs: number;
-    /** If the code is `GAP`, the position that the node expects next. */
+    /** The position that the node expects next. It is set only if the code is `GAP`. */
     readonly expectedSequence: number;
     /** The error that has led to this one, if any. */
     cause?: unknown;

@@ -6,9 +6,9 @@ export interface PoolOptions {
 /** A handler for `work`, `workBatch` or `workAcross`. */
 export type PooledHandler = (input: Packet | Packet[]) => Promise<unknown>;
 /**
- * Runs a module's handler in worker threads, one for each concurrent call. A thread is ended and replaced at the time
- * limit, even in an endless loop. A relative path counts from the working directory.
+ * Runs a module's handler in worker threads. Each concurrent call gets its own thread. At the time limit, the thread is ended and
+ * replaced, even if it is in an endless loop. A relative path is resolved from the working directory.
  */
 export declare function threads(module: string | URL, options?: PoolOptions): PooledHandler;
-/** Like `threads`, but with child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
+/** Like `threads`, but uses child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
 export declare function processes(module: string | URL, options?: PoolOptions): PooledHandler;

@@ -10,13 +10,13 @@ const outcomes_js_1 = require("./work/outcomes.js");
 const packet_js_1 = require("./work/packet.js");
 const member_js_1 = require("./work/pool/member.js");
 /**
- * Runs a module's handler in worker threads, one for each concurrent call. A thread is ended and replaced at the time
- * limit, even in an endless loop. A relative path counts from the working directory.
+ * Runs a module's handler in worker threads. Each concurrent call gets its own thread. At the time limit, the thread is ended and
+ * replaced, even if it is in an endless loop. A relative path is resolved from the working directory.
  */
 function threads(module, options = {}) {
     return pooled(member_js_1.startThread, module, options);
 }
-/** Like `threads`, but with child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
+/** Like `threads`, but uses child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
 function processes(module, options = {}) {
     return pooled(member_js_1.startProcess, module, options);
 }

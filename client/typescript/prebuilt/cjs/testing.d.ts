@@ -19,7 +19,7 @@ declare class TemporaryNode {
     constructor(binary: string, args: readonly string[]);
     /** The id of the node's process, while it runs. */
     get pid(): number | undefined;
-    /** Returns a client that is closed with the node. It ignores the key, namespace and TLS settings of the environment. */
+    /** Returns a client that is closed when `stop` is called. It ignores the key, namespace and TLS settings of the environment. */
     client(options?: ClientOptions): Client;
     /** Starts the node again after `kill`, with the same data and address. */
     start(): Promise<void>;
@@ -27,7 +27,7 @@ declare class TemporaryNode {
     kill(): Promise<void>;
     /** Kills the node and starts it again. */
     restart(): Promise<void>;
-    /** Closes the clients of `client()`, ends the node and deletes its data. */
+    /** Closes the clients that `client()` has returned, ends the node and deletes its data. */
     stop(): Promise<void>;
     [Symbol.asyncDispose](): Promise<void>;
 }

@@ -5,7 +5,7 @@
 export declare function backoffMs(failures: number, askedMs?: number, maxMs?: number): number;
 /** Stops a timer from keeping the process alive, if the runtime supports that. */
 export declare function unref(timer: unknown): void;
-/** Waits, or rejects with the reason of the first signal that aborts. */
+/** Resolves after `ms` milliseconds. If a signal aborts before then, it rejects with that signal's reason. */
 export declare function sleep(ms: number, ...signals: (AbortSignal | undefined)[]): Promise<void>;
 /**
  * Calls `act` once, as soon as any of the signals is aborted. The returned function stops listening.

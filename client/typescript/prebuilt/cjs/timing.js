@@ -19,7 +19,7 @@ function backoffMs(failures, askedMs = 0, maxMs = 2000) {
 function unref(timer) {
     timer.unref?.();
 }
-/** Waits, or rejects with the reason of the first signal that aborts. */
+/** Resolves after `ms` milliseconds. If a signal aborts before then, it rejects with that signal's reason. */
 function sleep(ms, ...signals) {
     return new Promise((resolve, reject) => {
         const timer = setTimeout(() => {

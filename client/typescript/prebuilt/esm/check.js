@@ -15,14 +15,14 @@ export function checkIterable(field, value, ways) {
         return;
     throw invalid(field, `must be an array or another iterable of packets, not ${isBytes(value) ? "bytes" : typeName(value)}`);
 }
-/** Returns value if it is a number from min to max. */
+/** Returns `value` if it is a number from `min` to `max`, and throws otherwise. */
 export function checkNumber(field, value, min, max) {
     if (typeof value === "number" && value >= min && value <= max)
         return value;
     const range = max === Infinity ? `of at least ${min}` : `from ${min} to ${max}`;
     throw invalid(field, `must be a number ${range}, not ${typeof value === "number" ? value : typeName(value)}`);
 }
-/** Returns value if it is a whole number from min to max. */
+/** Returns `value` if it is an integer from `min` to `max`, and throws otherwise. */
 export function checkInteger(field, value, min, max = Number.MAX_SAFE_INTEGER) {
     const n = checkNumber(field, value, min, max);
     if (!Number.isInteger(n))
@@ -36,7 +36,7 @@ export function checkFlag(field, value) {
     throw invalid(field, `must be true or false, not ${typeName(value)}`);
 }
 const LONE_SURROGATE = /\p{Surrogate}/u;
-/** Returns value if it is a string that UTF-8 can represent in at most maxBytes. */
+/** Returns `value` if it is a valid Unicode string of at most `maxBytes` bytes in UTF-8, and throws otherwise. */
 export function checkText(field, value, maxBytes) {
     if (typeof value !== "string")
         throw invalid(field, `must be a string, not ${typeName(value)}`);
@@ -46,7 +46,7 @@ export function checkText(field, value, maxBytes) {
         throw invalid(field, `${utf8Length(value)} bytes, at most ${maxBytes}`);
     return value;
 }
-/** The size of well-formed text in UTF-8. */
+/** Returns the number of bytes that the text has in UTF-8. The text must be valid Unicode. */
 export function utf8Length(text) {
     let bytes = text.length;
     for (let i = 0; i < text.length; i++) {

@@ -1,16 +1,16 @@
 const RETRIABLE = new Set(["RESOURCE_EXHAUSTED", "UNAVAILABLE", "UNKNOWN", "GAP", "UNKNOWN_PRODUCER"]);
-/** A refusal by the node or by the client's own checks, or the failure to reach a node. */
+/** Thrown if a node or the client's own checks refuse a request, or if no node can be reached. */
 export class WaystationError extends Error {
     name = "WaystationError";
     /** The error code, such as `INVALID_ARGUMENT`. The common codes have a subclass. */
     code;
     /** The part of the request that is at fault, or "". */
     field;
-    /** The message without the field. */
+    /** The error message without the name of the field. */
     detail;
-    /** How long the node asks to wait before a retry, or 0. */
+    /** How long the client should wait before a retry. It is 0 if the node asked for no delay. */
     retryAfterMs;
-    /** If the code is `GAP`, the position that the node expects next. */
+    /** The position that the node expects next. It is set only if the code is `GAP`. */
     expectedSequence;
     constructor(code, message, details = {}) {
         super(details.field ? `${details.field}: ${message}` : message, "cause" in details ? { cause: details.cause } : undefined);

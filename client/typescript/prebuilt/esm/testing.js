@@ -52,7 +52,7 @@ class TemporaryNode {
     get pid() {
         return this.#child?.pid;
     }
-    /** Returns a client that is closed with the node. It ignores the key, namespace and TLS settings of the environment. */
+    /** Returns a client that is closed when `stop` is called. It ignores the key, namespace and TLS settings of the environment. */
     client(options = {}) {
         const client = new Client(this.address, { key: "", namespace: "", tls: this.address.startsWith("https:"), ...options });
         this.#clients.push(client);
@@ -88,7 +88,7 @@ class TemporaryNode {
         await this.kill();
         await this.start();
     }
-    /** Closes the clients of `client()`, ends the node and deletes its data. */
+    /** Closes the clients that `client()` has returned, ends the node and deletes its data. */
     async stop() {
         await Promise.allSettled(this.#clients.splice(0).map((client) => client.close({ timeoutMs: 5000 })));
         await this.kill();

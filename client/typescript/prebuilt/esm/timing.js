@@ -12,7 +12,7 @@ export function backoffMs(failures, askedMs = 0, maxMs = 2000) {
 export function unref(timer) {
     timer.unref?.();
 }
-/** Waits, or rejects with the reason of the first signal that aborts. */
+/** Resolves after `ms` milliseconds. If a signal aborts before then, it rejects with that signal's reason. */
 export function sleep(ms, ...signals) {
     return new Promise((resolve, reject) => {
         const timer = setTimeout(() => {

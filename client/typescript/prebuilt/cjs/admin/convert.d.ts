@@ -9,17 +9,17 @@ export interface AdminRoute {
     body?: Record<string, unknown>;
     /** Whether the request is safe to repeat when its outcome is unknown. */
     idempotent: boolean;
-    /** The node may need longer than the client's timeout. */
+    /** Whether the node may need longer than the client's timeout to answer. */
     lasts: boolean;
 }
 export type AdminSend = (route: AdminRoute, options?: AdminOptions) => Promise<unknown>;
 /**
- * For each object, its fields: the name here, the key in JSON, and the kind. A kind is "int64", "duration", "time",
- * "bytes", the name of an object, or "" for no conversion. "{}" before it stands for a map of such values.
+ * Lists the fields of each object. A field has a JavaScript name, a JSON key and a kind. The kind is "int64", "duration", "time",
+ * "bytes" or the name of an object. It is "" if the field needs no conversion. The prefix "{}" means a map of such values.
  */
 export type Shapes = Record<string, [name: string, key: string, kind: string][] | undefined>;
 interface Description extends Omit<AdminRoute, "body"> {
-    /** The parameter that selects the route, as name=value, or "". */
+    /** The query parameter that selects the route, in the form name=value. It is "" if the route needs no such parameter. */
     fixed: string;
     query: string[];
     request: string;

@@ -1,7 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.invoke = invoke;
-// Turns the calls of generated.ts into JSON requests, and their answers into JavaScript's values.
+// Converts the calls of generated.ts into JSON requests, and converts the answers into JavaScript values.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const bytes_js_1 = require("../wire/bytes.js");

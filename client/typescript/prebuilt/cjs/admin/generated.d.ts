@@ -34,16 +34,17 @@ export interface LookupPacketResponse {
     /** Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1. */
     cost?: number;
     /**
-     * Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
-     * derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
-     * results have expired. Such a packet has no position, and gets a random id if it has none.
+     * If `unordered` is true, the packet is stored in a repository of its own. That repository's name is
+     * repo_id plus a suffix derived from packet_id. The receipt has that name. The repository is forgotten once
+     * the packet's id and results have expired. Such a packet has no position, and gets a random id if it has
+     * none.
      */
     unordered?: boolean;
     /** IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean;
     /**
-     * Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
-     * relay sets this field.
+     * Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
+     * Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number;
     acceptedAt?: Date;
@@ -89,8 +90,8 @@ export interface PacketState {
     /** SupersededBy is as in PacketResult. */
     supersededBy?: number;
     /**
-     * Failures are as in DeadLetter, while the packet is unsettled or dead. Only a request with preview gets
-     * them.
+     * Failures lists the failed attempts, as in DeadLetter. It is set only if the packet is unsettled or dead,
+     * and the request sets `preview`.
      */
     failures?: Failure[];
     /** ResultBytes is the size of the whole result. It is set only if the result was shortened for a preview. */
@@ -109,7 +110,7 @@ export interface Failure {
 }
 /** ContentPreview is the beginning of a packet's content. */
 export interface ContentPreview {
-    /** Data is decompressed, unless error is set. */
+    /** Data is the start of the content. It is decompressed, unless `error` is set. */
     data: Uint8Array;
     /** Truncated is true if the content is longer than the preview. */
     truncated: boolean;
@@ -157,16 +158,17 @@ export interface StoredPacket {
     /** Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1. */
     cost?: number;
     /**
-     * Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
-     * derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
-     * results have expired. Such a packet has no position, and gets a random id if it has none.
+     * If `unordered` is true, the packet is stored in a repository of its own. That repository's name is
+     * repo_id plus a suffix derived from packet_id. The receipt has that name. The repository is forgotten once
+     * the packet's id and results have expired. Such a packet has no position, and gets a random id if it has
+     * none.
      */
     unordered?: boolean;
     /** IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean;
     /**
-     * Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
-     * relay sets this field.
+     * Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
+     * Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number;
     acceptedAt: Date;
@@ -179,9 +181,12 @@ export interface ReadLaneResponse {
     packets: LanePacket[];
     /** Head is the sequence of the repository's newest packet. */
     head: number;
-    /** Next is the packet that is leased, blocks the lane or will be delivered first; 0 if there is none. */
+    /**
+     * The field `next` is the sequence of the packet that is leased, blocks the lane, or will be delivered
+     * first. It is 0 if there is none.
+     */
     next: number;
-    /** Now is the cluster's current time. The packets' times use the same clock. */
+    /** The field `now` is the cluster's current time. The packets' times use the same clock. */
     now?: Date;
     /**
      * Earlier and later are the values of `from` for the previous and the next page; 0 if there is no such
@@ -195,19 +200,22 @@ export interface ReadLaneResponse {
     later: number;
 }
 /**
- * LanePacket is a packet's state in one group. The fields from priority to kind are set only if stored is
- * true.
+ * LanePacket is a packet's state in one group. The fields from `priority` to `kind` are set only if `stored`
+ * is true.
  */
 export interface LanePacket {
     sequence: number;
     /**
      * State is one of waiting, delayed, leased, done, dead, cancelled, superseded, redriven, not_taken,
      * passed. Not_taken means that the group's filter excludes the packet. Passed means that the packet is
-     * either done or was never meant for this group. A packet that is no longer stored is done once its other
-     * records have expired.
+     * either done or was never meant for this group. A packet that is no longer stored is shown as done once
+     * its other records have expired.
      */
     state: string;
-    /** Reason is delay, debounce or backoff for a delayed packet, and otherwise as in PacketResult. */
+    /**
+     * Reason is "delay", "debounce" or "backoff" if the packet is delayed. Otherwise it has the same meaning
+     * as in PacketResult.
+     */
     reason?: string;
     stored: boolean;
     priority?: string;
@@ -218,7 +226,7 @@ export interface LanePacket {
     packetId?: string;
     /** PacketID and kind are left out for large packets. */
     kind?: string;
-    /** Until is when the delay or the lease ends. */
+    /** The field `until` is the time at which the delay or the lease ends. */
     until?: Date;
     /**
      * Worker names the worker that holds the lease. For a dead letter, it names the worker of the last
@@ -227,7 +235,7 @@ export interface LanePacket {
     worker?: string;
     attempts?: number;
     lastError?: string;
-    /** Blocks is true for the dead letter that blocks the lane. */
+    /** The field `blocks` is true if this packet is a dead letter that blocks the lane. */
     blocks?: boolean;
     /**
      * Successor is the sequence of the packet that superseded this packet. For a redriven packet, it is the
@@ -239,7 +247,10 @@ export interface LanePacket {
 }
 export interface SearchRepositoriesResponse {
     repos: RepositoryMatch[];
-    /** Cursor continues the search. It is empty at the end. */
+    /**
+     * Cursor is the value to pass in the next request to continue the search. It is empty when the search is
+     * complete.
+     */
     cursor: string;
     /** Unanswered lists the partitions that this call could not search. */
     unanswered?: number[];
@@ -256,16 +267,22 @@ export interface RepositoryMatch {
 }
 export interface SearchPacketsResponse {
     packets: PacketMatch[];
-    /** Cursor continues the search. It is empty at the end. */
+    /**
+     * Cursor is the value to pass in the next request to continue the search. It is empty when the search is
+     * complete.
+     */
     cursor: string;
-    /** Through is the last sequence searched so far. Head is the sequence of the repository's newest packet. */
+    /**
+     * The field `through` is the last sequence searched so far. The field `head` is the sequence of the
+     * repository's newest packet.
+     */
     through: number;
     head: number;
-    /** Searched counts the packets that this call has searched. */
+    /** Searched is the number of packets that this call has searched. */
     searched: number;
     /**
-     * Incomplete counts the packets that were searched only in part, because their content is damaged, or
-     * larger than 64 MiB when decompressed.
+     * Incomplete is the number of packets that were searched only in part, because their content is damaged,
+     * or larger than 64 MiB when decompressed.
      */
     incomplete?: number;
 }
@@ -274,13 +291,25 @@ export interface PacketMatch {
     sequence: number;
     packetId: string;
     acceptedAt?: Date;
-    /** Field is one of packet_id, kind, metadata, content. A pair of the metadata is searched as key=value. */
+    /**
+     * Field says where the text was found: packet_id, kind, metadata or content. Each metadata entry is
+     * searched in the form key=value.
+     */
     field: string;
-    /** Before, match and after are an excerpt, in which U+FFFD replaces invalid UTF-8. */
+    /**
+     * Before, match and after are the three parts of an excerpt around the text that was found. Invalid UTF-8
+     * is replaced with U+FFFD.
+     */
     before: string;
-    /** Before, match and after are an excerpt, in which U+FFFD replaces invalid UTF-8. */
+    /**
+     * Before, match and after are the three parts of an excerpt around the text that was found. Invalid UTF-8
+     * is replaced with U+FFFD.
+     */
     match: string;
-    /** Before, match and after are an excerpt, in which U+FFFD replaces invalid UTF-8. */
+    /**
+     * Before, match and after are the three parts of an excerpt around the text that was found. Invalid UTF-8
+     * is replaced with U+FFFD.
+     */
     after: string;
 }
 export interface GetRepositoryResponse {
@@ -364,7 +393,10 @@ export interface ListDeadLettersResponse {
     cursor: string;
     /** Lines has the page's dead letters with their contents, as `dead export` writes them. */
     lines?: string;
-    /** Missing counts the dead letters that were not exported, because their contents are no longer stored. */
+    /**
+     * Missing is the number of dead letters that were not exported, because their contents are no longer
+     * stored.
+     */
     missing?: number;
 }
 export interface DeadLetter {
@@ -393,18 +425,21 @@ export interface CountDeadLettersResponse {
     /** ErrorGroups has the largest error groups that this call has found: at most 100, largest first. */
     errorGroups: ErrorGroup[];
     /**
-     * Until is the same in all responses of one count. Pass it to a redrive, a discard or a list to exclude
-     * the packets that became dead letters after the count began.
+     * The time `until` is the same in all responses of one count. Pass it to a redrive, a discard or a list to
+     * exclude the packets that became dead letters after the count began.
      */
     until?: Date;
     /** Cursor continues the count in the next call. It is empty when the count is complete. */
     cursor: string;
-    /** Examined counts the dead letters that this call has examined. */
+    /** Examined is the number of dead letters that this call has examined. */
     examined: number;
-    /** Unanswered lists the partitions whose dead letters are missing. */
+    /** Unanswered lists the partitions that did not answer. Their dead letters are missing from the counts. */
     unanswered?: number[];
 }
-/** ErrorGroup is the dead letters with the same reason whose last errors differ only in numbers and ids. */
+/**
+ * ErrorGroup describes a set of similar dead letters. They have the same reason, and their last errors
+ * differ only in numbers and ids.
+ */
 export interface ErrorGroup {
     /** ID depends only on reason and pattern. */
     id: string;
@@ -470,8 +505,8 @@ export interface CreateGroupResponse {
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy: string;
     /**
-     * TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet
-     * may first be delivered. Expired packets become dead letters of this group.
+     * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+     * the time when a packet may first be delivered. Expired packets become dead letters of this group.
      */
     timeToLiveMs: number;
     /**
@@ -503,8 +538,8 @@ export interface CreateGroupResponse {
      */
     variant?: string;
     /**
-     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-     * chosen by name, so raising the share only adds repositories.
+     * VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+     * Repositories are chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string;
     /**
@@ -513,8 +548,8 @@ export interface CreateGroupResponse {
      */
     variantMatch?: string;
     /**
-     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-     * in hundredths of a percent of the settlements; 0 means never.
+     * VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+     * are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant.
      */
     variantMaxFailures?: string;
     /**
@@ -533,7 +568,7 @@ export interface CreateGroupResponse {
     paused?: boolean;
     /**
      * NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
-     * repository has the same value. Empty delivers every packet.
+     * repository has the same value. If this setting is empty, every packet is delivered.
      */
     newestBy?: string;
     /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
@@ -543,13 +578,16 @@ export interface CreateGroupResponse {
      * limit.
      */
     debounceMaxMs?: number;
-    /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
+    /**
+     * If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+     * attempt is charged.
+     */
     stopSuperseded?: boolean;
     /** RatePeriod is the window of rate_limit, from a second to a day. 0 means a second. */
     ratePeriodMs?: number;
     /**
-     * Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-     * set like rate_limit.
+     * Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+     * limit. It is set like rate_limit.
      */
     budget?: number;
     /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
@@ -558,7 +596,7 @@ export interface CreateGroupResponse {
     maxInFlight?: number;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
-    /** Flow is set in a page of ListGroups, and by GetGroupHistory. */
+    /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
     flow?: GroupFlow;
 }
 /** GroupCounts describes the work of a group, over all partitions. */
@@ -591,12 +629,18 @@ export interface GroupCounts {
     limitedBy?: string;
     /** HeldUntil is the end of a hold of the whole group: see Settlement.hold_group. */
     heldUntil?: Date;
-    /** Debounced counts the delayed packets whose repository waits for the group's debounce. */
+    /**
+     * Debounced is the number of packets that are delayed because their repository waits for the group's
+     * debounce time.
+     */
     debounced?: number;
-    /** BackingOff counts the delayed packets whose repository waits for a retry. */
+    /** BackingOff is the number of packets that are delayed because their repository waits for a retry. */
     backingOff?: number;
 }
-/** GroupFlow says whether a group keeps up. Its rates are means of the last minute, over all partitions. */
+/**
+ * GroupFlow says whether a group keeps up with the arriving packets. Its rates cover all partitions, and are
+ * averaged over the last minute.
+ */
 export interface GroupFlow {
     /**
      * State is one of these: keeping_up: no packet waits, or only the work of a few seconds; catching_up: the
@@ -606,7 +650,10 @@ export interface GroupFlow {
      * waiting here.
      */
     state: string;
-    /** CatchUp is the time until no packet waits, at the present rates. It is set only while catching_up. */
+    /**
+     * CatchUp is the time until no packet waits, at the present rates. It is set only if the state is
+     * catching_up.
+     */
     catchUpMs?: number;
     /**
      * Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's
@@ -634,13 +681,13 @@ export interface GroupFlow {
      */
     forecast?: number;
 }
-/** GroupRates are in packets per second. */
+/** GroupRates has a group's rates, in packets per second. */
 export interface GroupRates {
-    /** Arrived counts the accepted packets that the group takes. */
+    /** Arrived is the rate of accepted packets that the group takes. */
     arrived: number;
-    /** Done counts the packets that were settled as done. */
+    /** Done is the rate at which packets are settled as done. */
     done: number;
-    /** Failed counts failed attempts and expired leases. */
+    /** Failed is the rate of failed attempts and expired leases. */
     failed: number;
     /**
      * Growth is the change in the number of unsettled packets, from any cause. It is negative while the
@@ -659,14 +706,14 @@ export interface VariantFlow {
     name: string;
     /** Workers counts the healthy workers. */
     workers: number;
-    /** Rates has only done, failed and packet_seconds. */
+    /** In `rates`, only the fields `done`, `failed` and `packet_seconds` are set. */
     rates?: VariantFlowGroupRates;
 }
-/** Rates has only done, failed and packet_seconds. */
+/** In `rates`, only the fields `done`, `failed` and `packet_seconds` are set. */
 export interface VariantFlowGroupRates {
-    /** Done counts the packets that were settled as done. */
+    /** Done is the rate at which packets are settled as done. */
     done: number;
-    /** Failed counts failed attempts and expired leases. */
+    /** Failed is the rate of failed attempts and expired leases. */
     failed: number;
     /**
      * PacketSeconds is the mean time for which a worker holds a lease, per packet done. It is 0 if no packet
@@ -703,8 +750,8 @@ export interface UpdateGroupResponse {
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy: string;
     /**
-     * TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet
-     * may first be delivered. Expired packets become dead letters of this group.
+     * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+     * the time when a packet may first be delivered. Expired packets become dead letters of this group.
      */
     timeToLiveMs: number;
     /**
@@ -736,8 +783,8 @@ export interface UpdateGroupResponse {
      */
     variant?: string;
     /**
-     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-     * chosen by name, so raising the share only adds repositories.
+     * VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+     * Repositories are chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string;
     /**
@@ -746,8 +793,8 @@ export interface UpdateGroupResponse {
      */
     variantMatch?: string;
     /**
-     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-     * in hundredths of a percent of the settlements; 0 means never.
+     * VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+     * are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant.
      */
     variantMaxFailures?: string;
     /**
@@ -766,7 +813,7 @@ export interface UpdateGroupResponse {
     paused?: boolean;
     /**
      * NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
-     * repository has the same value. Empty delivers every packet.
+     * repository has the same value. If this setting is empty, every packet is delivered.
      */
     newestBy?: string;
     /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
@@ -776,13 +823,16 @@ export interface UpdateGroupResponse {
      * limit.
      */
     debounceMaxMs?: number;
-    /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
+    /**
+     * If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+     * attempt is charged.
+     */
     stopSuperseded?: boolean;
     /** RatePeriod is the window of rate_limit, from a second to a day. 0 means a second. */
     ratePeriodMs?: number;
     /**
-     * Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-     * set like rate_limit.
+     * Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+     * limit. It is set like rate_limit.
      */
     budget?: number;
     /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
@@ -791,7 +841,7 @@ export interface UpdateGroupResponse {
     maxInFlight?: number;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
-    /** Flow is set in a page of ListGroups, and by GetGroupHistory. */
+    /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
     flow?: GroupFlow;
     /** Resumed is set if the request had `paused: false`. Older nodes omit it, and do not end a group hold. */
     resumed?: Resumed;
@@ -803,8 +853,8 @@ export interface Resumed {
     /** HoldEnded is true if the group was held, or was starting gradually after a hold. */
     holdEnded: boolean;
     /**
-     * HeldUntil is when the group's hold expires. It is set if the hold could not be ended, which needs
-     * feature level 13.
+     * HeldUntil is when the group's hold expires. It is set only if the hold could not be ended. Ending a hold
+     * needs feature level 13.
      */
     heldUntil?: Date;
 }
@@ -814,7 +864,7 @@ export interface DeleteGroupResponse {
 }
 export interface ListGroupsResponse {
     groups: Group[];
-    /** Total counts the matching groups on all pages. It is set only if a page was requested. */
+    /** Total is the number of matching groups on all pages. It is set only if a page was requested. */
     total?: number;
     /** Unanswered lists the partitions that are missing from the counts. */
     unanswered?: number[];
@@ -848,8 +898,8 @@ export interface Group {
     /** Strategy chooses which waiting worker gets a repository's packets. */
     strategy: string;
     /**
-     * TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet
-     * may first be delivered. Expired packets become dead letters of this group.
+     * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+     * the time when a packet may first be delivered. Expired packets become dead letters of this group.
      */
     timeToLiveMs: number;
     /**
@@ -881,8 +931,8 @@ export interface Group {
      */
     variant?: string;
     /**
-     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-     * chosen by name, so raising the share only adds repositories.
+     * VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+     * Repositories are chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string;
     /**
@@ -891,8 +941,8 @@ export interface Group {
      */
     variantMatch?: string;
     /**
-     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-     * in hundredths of a percent of the settlements; 0 means never.
+     * VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+     * are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant.
      */
     variantMaxFailures?: string;
     /**
@@ -911,7 +961,7 @@ export interface Group {
     paused?: boolean;
     /**
      * NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
-     * repository has the same value. Empty delivers every packet.
+     * repository has the same value. If this setting is empty, every packet is delivered.
      */
     newestBy?: string;
     /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
@@ -921,13 +971,16 @@ export interface Group {
      * limit.
      */
     debounceMaxMs?: number;
-    /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
+    /**
+     * If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+     * attempt is charged.
+     */
     stopSuperseded?: boolean;
     /** RatePeriod is the window of rate_limit, from a second to a day. 0 means a second. */
     ratePeriodMs?: number;
     /**
-     * Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-     * set like rate_limit.
+     * Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+     * limit. It is set like rate_limit.
      */
     budget?: number;
     /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
@@ -936,14 +989,14 @@ export interface Group {
     maxInFlight?: number;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
-    /** Flow is set in a page of ListGroups, and by GetGroupHistory. */
+    /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
     flow?: GroupFlow;
 }
 export interface GetGroupHistoryResponse {
     group?: Group;
     /**
-     * Minutes has the last hour, oldest first, and ends with the minute in progress. A minute that was not
-     * measured is missing.
+     * Minutes has one element for each minute of the last hour that was measured, oldest first. The list ends
+     * with the current minute.
      */
     minutes: GroupMinute[];
     /**
@@ -954,9 +1007,9 @@ export interface GetGroupHistoryResponse {
     /** Unanswered lists the partitions that are missing from the counts. */
     unanswered?: number[];
 }
-/** GroupMinute has a group's means over one minute. */
+/** GroupMinute has a group's figures, averaged over one minute. */
 export interface GroupMinute {
-    /** At is the start of the minute. */
+    /** The field `at` is the start of the minute. */
     at?: Date;
     /** Arrived, done and failed are as in GroupRates. */
     arrived: number;
@@ -964,7 +1017,7 @@ export interface GroupMinute {
     done: number;
     /** Arrived, done and failed are as in GroupRates. */
     failed: number;
-    /** Unsettled counts the packets that waited, were delayed or were in flight. */
+    /** Unsettled is the number of packets that waited, were delayed or were in flight. */
     unsettled: number;
     /**
      * Demand is the number of repositories that would have been processed at once, given enough workers. It is
@@ -974,7 +1027,7 @@ export interface GroupMinute {
 }
 /** ForecastMinute is the expected demand of one minute. */
 export interface ForecastMinute {
-    /** At is the start of the minute. */
+    /** The field `at` is the start of the minute. */
     at?: Date;
     demand: number;
 }
@@ -1024,12 +1077,12 @@ export interface RepositorySummary {
 export interface ListStuckRepositoriesResponse {
     /** Repos is sorted oldest first. Repositories that only lack a worker come last. */
     repos: StuckRepository[];
-    /** More is true if there may be more stuck repositories than are listed. */
+    /** The field `more` is true if there may be more stuck repositories than are listed. */
     more: boolean;
     /** Unanswered lists the partitions whose repositories are missing. */
     unanswered?: number[];
 }
-/** StuckRepository is a repository whose packets a group does not finish unless somebody acts. */
+/** StuckRepository describes a repository in which a group makes no progress unless somebody acts. */
 export interface StuckRepository {
     repoId: string;
     /**
@@ -1037,12 +1090,15 @@ export interface StuckRepository {
      * reason, it stays the same while a failing packet is tried again.
      */
     cause: string;
-    /** Since is when the repository got stuck; absent if that is unknown. */
+    /** The field `since` is the time at which the repository got stuck. It is absent if that time is unknown. */
     since?: Date;
-    /** Sequence is the packet that holds up the others, or the first dead letter; 0 if there is none. */
+    /**
+     * Sequence identifies the packet that holds up the later packets, or the first dead letter. It is 0 if
+     * there is no such packet.
+     */
     sequence: number;
     /**
-     * Waiting counts the unsettled or parked packets. If waiting_capped is true, the real number may be
+     * Waiting is the number of unsettled or parked packets. If waiting_capped is true, the real number may be
      * higher.
      */
     waiting: number;
@@ -1065,9 +1121,9 @@ export interface CancelPacketResponse {
 export interface ErasePacketResponse {
     /** The repository. */
     repoId: string;
-    /** Sequence is 0 if it is no longer known. */
+    /** Sequence is the sequence of the erased packet, or 0 if that is no longer known. */
     sequence: number;
-    /** Erased is true once every node has confirmed. Until then, repeat the call. */
+    /** Erased is true once every node has confirmed the erasure. Until then, repeat the call. */
     erased: boolean;
     /** Confirmed and pending name the nodes that have confirmed, and those that have not. */
     confirmed: string[];
@@ -1080,7 +1136,7 @@ export interface ErasePacketResponse {
      * alone: they hold lost packets, or the stores from before a recovery.
      */
     unsearched: string[];
-    /** Others lists further packets with the same packet_id, which were erased too. */
+    /** The field `others` lists further packets that had the same packet_id. They were erased too. */
     others?: number[];
     /**
      * MoreMayExist is true if the repository is too large to search completely for packets with the same
@@ -1335,16 +1391,17 @@ export interface CodePacketInput {
     /** Cost is the amount of a group's budget that the packet is expected to use; 0 counts as 1. */
     cost?: number | undefined;
     /**
-     * Unordered makes the packet a repository of its own, whose name is repo_id with a suffix that the relay
-     * derives from packet_id. The receipt has that name. The repository is forgotten once the packet's id and
-     * results have expired. Such a packet has no position, and gets a random id if it has none.
+     * If `unordered` is true, the packet is stored in a repository of its own. That repository's name is
+     * repo_id plus a suffix derived from packet_id. The receipt has that name. The repository is forgotten once
+     * the packet's id and results have expired. Such a packet has no position, and gets a random id if it has
+     * none.
      */
     unordered?: boolean | undefined;
     /** IDByContent makes the relay derive packet_id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean | undefined;
     /**
-     * Depth is 0 for a sent packet. A packet from Settlement.next has the settled packet's depth plus 1. The
-     * relay sets this field.
+     * Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
+     * Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number | undefined;
     /** Text replaces content with plain text. */
@@ -1459,18 +1516,21 @@ export interface Worker {
     id?: string;
     /**
      * State is "healthy", "busy", "draining", "breaker_open" or "unhealthy". A healthy worker takes packets:
-     * it is connected, or was a moment ago, and has missed fewer than three heartbeats. A busy worker's process
-     * is blocked by a handler, but the worker keeps its leases. Older nodes leave this field empty.
+     * it is connected, or was a moment ago, and has missed fewer than three heartbeats. A worker is busy if a
+     * handler blocks its process. A busy worker keeps its leases. Older nodes leave this field empty.
      */
     state?: string;
 }
 export interface ListSlowPacketsResponse {
     /** Packets is sorted slowest first. It has at most one packet for each repository and group. */
     packets: SlowPacket[];
-    /** Unanswered names the nodes whose packets are missing. */
+    /** Unanswered lists the nodes that did not answer. Their packets are missing from the response. */
     unanswered: string[];
 }
-/** SlowPacket is an attempt at a packet that ended at least 100 ms after the packet had arrived. */
+/**
+ * SlowPacket describes one attempt to process a packet. The attempt ended at least 100 ms after the packet
+ * had arrived.
+ */
 export interface SlowPacket {
     namespace: string;
     group: string;
@@ -1478,7 +1538,10 @@ export interface SlowPacket {
     sequence: number;
     /** Attempt counts from 1. */
     attempt: number;
-    /** Outcome is "done", "retry", "dead", or "expired" if the lease ended without a settlement. */
+    /**
+     * Outcome is "done", "retry", "dead" or "expired". "expired" means that the lease ended without a
+     * settlement.
+     */
     outcome: string;
     worker: string;
     settledAt: Date;
@@ -1504,13 +1567,16 @@ export interface SlowPacket {
 }
 export interface ListFindingsResponse {
     findings: Finding[];
-    /** Total counts all findings, including those beyond the limit. */
+    /** Total is the number of all findings, including those that were not returned because of the limit. */
     total: number;
-    /** Unknown describes the checks that could not be made. Unless it is empty, findings may be missing. */
+    /**
+     * The field `unknown` describes the checks that could not be made. If there are any, some findings may be
+     * missing.
+     */
     unknown: string[];
     /**
-     * CheckedAt is when the nodes were asked. The result is cached for two seconds, or up to ten if many
-     * groups have work.
+     * CheckedAt is when the nodes were asked. The result is cached for two seconds, or for up to ten seconds
+     * if many groups have work.
      */
     checkedAt?: Date;
 }
@@ -1525,39 +1591,39 @@ export interface Finding {
     severity: string;
     /**
      * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
-     * affected longest.
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository that
+     * has had it for the longest time.
      */
     namespace?: string;
     /**
      * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
-     * affected longest.
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository that
+     * has had it for the longest time.
      */
     group?: string;
     /**
      * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
-     * affected longest.
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository that
+     * has had it for the longest time.
      */
     repoId?: string;
     /**
      * Namespace, group, repo_id and node name the affected object. All are empty for a finding about the whole
-     * cluster. If several of a group's repositories have the same problem, repo_id names the repository
-     * affected longest.
+     * cluster. If several of a group's repositories have the same problem, repo_id names the repository that
+     * has had it for the longest time.
      */
     node?: string;
-    /** Title says in a few words what is wrong, without naming the subject. */
+    /** Title says in a few words what is wrong. It does not name the affected object. */
     title: string;
     /** Reason explains the finding, and remedy says what to do. */
     reason: string;
     remedy: string;
     /**
-     * Command fixes the problem or shows details. It is quoted for a shell, and includes --namespace if
-     * needed. It does not include the program's name.
+     * Command is a suggested command that fixes the problem or shows details. It is quoted for a shell, and
+     * includes --namespace if needed. It does not include the program's name.
      */
     command?: string;
-    /** Since is when the problem began; absent if that is unknown. */
+    /** The field `since` is the time at which the problem began. It is absent if that time is unknown. */
     since?: Date;
 }
 export interface GetFiguresResponse {
@@ -1565,7 +1631,7 @@ export interface GetFiguresResponse {
     points: FigurePoint[];
     /** StepMs is the time that one point covers. */
     stepMs: number;
-    /** Now is the cluster's time. */
+    /** The field `now` is the cluster's current time. */
     now?: Date;
     /**
      * NextSince is the value of `since` for the next request. If the next response repeats a point, use the
@@ -1574,12 +1640,12 @@ export interface GetFiguresResponse {
     nextSince?: Date;
     /** Namespace is set if the figures are those of one namespace. */
     namespace?: string;
-    /** Unanswered names the nodes that did not answer. */
+    /** Unanswered lists the nodes that did not answer. */
     unanswered?: string[];
 }
 /** FigurePoint has the figures of one time interval. */
 export interface FigurePoint {
-    /** At is the end of the interval. */
+    /** The field `at` is the end of the interval. */
     at?: Date;
     /** Partial is true if a node's figures are missing. The rates and oldest_seconds are then too low. */
     partial?: boolean;
@@ -1593,26 +1659,26 @@ export interface FigurePoint {
      */
     refused?: number;
     /**
-     * OldestSeconds is the age of the oldest waiting packet in the repositories that are stuck, leased or next
-     * in line.
+     * OldestSeconds is the age of the oldest waiting packet. Only repositories that are stuck, leased or next
+     * to be leased are considered.
      */
     oldestSeconds: number;
     /**
-     * ReceiptMs is the time from a packet's arrival to its receipt. It is absent without packets, and for a
-     * namespace.
+     * ReceiptMs is the time from a packet's arrival to its receipt. It is absent if no packets arrived, and in
+     * the figures of a namespace.
      */
     receiptMs?: Percentiles;
-    /** WaitMs is the time from a packet's acceptance to its delivery. It is absent without deliveries. */
+    /** WaitMs is the time from a packet's acceptance to its delivery. It is absent if there were no deliveries. */
     waitMs?: Percentiles;
     /**
-     * Nodes counts all members, and nodes_up counts the running members. For a namespace, these and the next
-     * two fields are 0.
+     * Nodes is the number of members, and nodes_up is the number that are running. In a namespace's figures,
+     * these and the next two fields are 0.
      */
     nodes?: number;
     nodesUp?: number;
     /**
-     * Leaderless counts the partitions without a leader. lacking_copies also includes partitions that lack a
-     * durable copy.
+     * Leaderless is the number of partitions without a leader. The field lacking_copies counts those, plus the
+     * partitions that lack a durable copy.
      */
     leaderless?: number;
     lackingCopies?: number;
@@ -1733,7 +1799,7 @@ export interface NodeEvent {
 }
 /**
  * UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is
- * derived from DescribeClusterResponse, and only part of the JSON form.
+ * derived from DescribeClusterResponse, and appears only in the JSON form.
  */
 export interface UpdateSafety {
     safe: boolean;
@@ -1746,9 +1812,9 @@ export interface Zone {
     name: string;
     /** Nodes lists the names of the zone's nodes. */
     nodes: string[];
-    /** Voters and leaders count the partitions' voters and leaders in this zone. */
+    /** Voters and leaders are the numbers of voting partition replicas and of partition leaders in this zone. */
     voters: number;
-    /** Voters and leaders count the partitions' voters and leaders in this zone. */
+    /** Voters and leaders are the numbers of voting partition replicas and of partition leaders in this zone. */
     leaders: number;
     /** Drained is true after DrainZone, until the drain is cancelled. */
     drained?: boolean;
@@ -1970,8 +2036,8 @@ export interface LookupPacketRequest {
     /** Group, if set, limits the response to this group. */
     group?: string | undefined;
     /**
-     * Preview, if set, requests only this many bytes of the decompressed content and of each result. It is at
-     * most 8,388,608.
+     * If `preview` is set, only this many bytes of the decompressed content and of each result are returned.
+     * The maximum is 8,388,608.
      */
     preview?: number | undefined;
 }
@@ -1989,13 +2055,13 @@ export interface ReadPacketsRequest {
 export interface ReadLaneRequest {
     repo?: string | undefined;
     /**
-     * Group is optional. Without a group, stored packets have the state "waiting", and all other packets
-     * "passed".
+     * Group is optional. If it is empty, stored packets have the state "waiting", and all other packets have
+     * the state "passed".
      */
     group?: string | undefined;
     /**
-     * From is the first sequence to return. With 0, the page starts shortly before the group's next packet. If
-     * there is no next packet, the page ends with the newest packet.
+     * The field `from` is the first sequence to return. If it is 0, the page starts shortly before the group's
+     * next packet. If there is no next packet, the page ends with the newest packet.
      */
     from?: number | undefined;
     /** Limit is the page size: at most 200; 0 means 50. */
@@ -2003,26 +2069,26 @@ export interface ReadLaneRequest {
 }
 export interface SearchRepositoriesRequest {
     /**
-     * Prefix selects names that begin with this text, case-sensitively. No other condition makes the search
-     * faster.
+     * If `prefix` is set, only names that begin with it match. Case matters. This is the only condition that
+     * makes the search faster.
      */
     prefix?: string | undefined;
-    /** Contains selects names that contain this text. Case is ignored. */
+    /** If `contains` is set, only names that contain this text match. Case is ignored. */
     contains?: string | undefined;
     /**
-     * PacketID is the id of a packet that waits, or was accepted within the dedup window. It needs the
-     * permission read.
+     * PacketID finds a packet by its id, if the packet still waits or was accepted within the dedup window.
+     * This needs the `read` permission.
      */
     packetId?: string | undefined;
-    /** Limit is the most matches to return: at most 1,000; 0 means 100. */
+    /** Limit is the maximum number of matches to return: at most 1,000; 0 means 100. */
     limit?: number | undefined;
     cursor?: string | undefined;
 }
 export interface SearchPacketsRequest {
     repo?: string | undefined;
-    /** Text has 1 to 256 bytes of UTF-8. Case is ignored. */
+    /** Text is the text to search for. It must be 1 to 256 bytes of UTF-8. Case is ignored. */
     text?: string | undefined;
-    /** Limit is the most matches to return: at most 1,000; 0 means 100. */
+    /** Limit is the maximum number of matches to return: at most 1,000; 0 means 100. */
     limit?: number | undefined;
     cursor?: string | undefined;
 }
@@ -2044,16 +2110,16 @@ export interface ListDeadLettersRequest {
     /** Since and until bound the time at which the packets became dead letters. An absent value sets no bound. */
     until?: Date | undefined;
     /**
-     * ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be short or empty
-     * although it has a cursor.
+     * ErrorGroup and error_text are as in CountDeadLettersRequest. If either is set, a page may be short or
+     * empty even though it has a cursor.
      */
     errorGroup?: string | undefined;
     /**
-     * ErrorGroup and error_text are as in CountDeadLettersRequest. With them a page may be short or empty
-     * although it has a cursor.
+     * ErrorGroup and error_text are as in CountDeadLettersRequest. If either is set, a page may be short or
+     * empty even though it has a cursor.
      */
     errorText?: string | undefined;
-    /** Export makes the response use the field `lines` instead of the field `dead`. */
+    /** If `export` is true, the dead letters are returned in the field `lines` instead of the field `dead`. */
     export?: boolean | undefined;
 }
 export interface CountDeadLettersRequest {
@@ -2081,9 +2147,9 @@ export interface RedriveDeadLettersRequest {
     /** Sequence selects one dead letter of repo_id; 0 selects all. */
     sequence?: number | undefined;
     /**
-     * Reason selects dead letters with this reason; empty selects all. Over gRPC, put "+" before it if and
-     * only if you set error_group, error_text or letters: older nodes then refuse the request instead of
-     * ignoring them.
+     * If `reason` is set, only dead letters with this reason are selected. Over gRPC, put "+" before it if and
+     * only if you set error_group, error_text or `letters`. The "+" makes older nodes refuse the request
+     * instead of ignoring those fields.
      */
     reason?: string | undefined;
     /** Rate limits the redrives per second; 0 means no limit. */
@@ -2100,7 +2166,10 @@ export interface RedriveDeadLettersRequest {
     errorGroup?: string | undefined;
     /** ErrorGroup and error_text are as in CountDeadLettersRequest. */
     errorText?: string | undefined;
-    /** Letters selects up to 1,000 dead letters by name, instead of repo_id, sequence, limit and cursor. */
+    /**
+     * Letters lists up to 1,000 individual dead letters to select. Use it instead of repo_id, sequence, limit
+     * and cursor.
+     */
     letters?: readonly DeadLetterRefInput[] | undefined;
 }
 export interface DiscardDeadLettersRequest {
@@ -2142,8 +2211,8 @@ export interface CreateGroupRequest {
     /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
     orderPolicy?: string | undefined;
     /**
-     * TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet
-     * may first be delivered. Expired packets become dead letters of this group.
+     * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+     * the time when a packet may first be delivered. Expired packets become dead letters of this group.
      */
     timeToLiveMs?: number | undefined;
     /** Strategy chooses which waiting worker gets a repository's packets. */
@@ -2177,8 +2246,8 @@ export interface CreateGroupRequest {
      */
     variant?: string | undefined;
     /**
-     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-     * chosen by name, so raising the share only adds repositories.
+     * VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+     * Repositories are chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string | undefined;
     /**
@@ -2187,8 +2256,8 @@ export interface CreateGroupRequest {
      */
     variantMatch?: string | undefined;
     /**
-     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-     * in hundredths of a percent of the settlements; 0 means never.
+     * VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+     * are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant.
      */
     variantMaxFailures?: string | undefined;
     /**
@@ -2202,7 +2271,7 @@ export interface CreateGroupRequest {
     paused?: boolean | undefined;
     /**
      * NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
-     * repository has the same value. Empty delivers every packet.
+     * repository has the same value. If this setting is empty, every packet is delivered.
      */
     newestBy?: string | undefined;
     /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
@@ -2212,13 +2281,16 @@ export interface CreateGroupRequest {
      * limit.
      */
     debounceMaxMs?: number | undefined;
-    /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
+    /**
+     * If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+     * attempt is charged.
+     */
     stopSuperseded?: boolean | undefined;
     /** RatePeriod is the window of rate_limit, from a second to a day. 0 means a second. */
     ratePeriodMs?: number | undefined;
     /**
-     * Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-     * set like rate_limit.
+     * Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+     * limit. It is set like rate_limit.
      */
     budget?: number | string | undefined;
     /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
@@ -2250,8 +2322,8 @@ export interface UpdateGroupRequest {
     /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
     orderPolicy?: string | undefined;
     /**
-     * TimeToLive applies to packets that have none of their own; 0 means none. It counts from when a packet
-     * may first be delivered. Expired packets become dead letters of this group.
+     * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+     * the time when a packet may first be delivered. Expired packets become dead letters of this group.
      */
     timeToLiveMs?: number | undefined;
     /** Strategy chooses which waiting worker gets a repository's packets. */
@@ -2285,8 +2357,8 @@ export interface UpdateGroupRequest {
      */
     variant?: string | undefined;
     /**
-     * VariantShare is the variant's share of the repositories, in hundredths of a percent. Repositories are
-     * chosen by name, so raising the share only adds repositories.
+     * VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+     * Repositories are chosen by name, so raising the share only adds repositories.
      */
     variantShare?: string | undefined;
     /**
@@ -2295,8 +2367,8 @@ export interface UpdateGroupRequest {
      */
     variantMatch?: string | undefined;
     /**
-     * VariantMaxFailures stops the variant when its recent failure rate at one node exceeds this value. It is
-     * in hundredths of a percent of the settlements; 0 means never.
+     * VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+     * are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant.
      */
     variantMaxFailures?: string | undefined;
     /**
@@ -2310,7 +2382,7 @@ export interface UpdateGroupRequest {
     paused?: boolean | undefined;
     /**
      * NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
-     * repository has the same value. Empty delivers every packet.
+     * repository has the same value. If this setting is empty, every packet is delivered.
      */
     newestBy?: string | undefined;
     /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
@@ -2320,13 +2392,16 @@ export interface UpdateGroupRequest {
      * limit.
      */
     debounceMaxMs?: number | undefined;
-    /** StopSuperseded also supersedes a packet in flight. Its lease ends, and no attempt is charged. */
+    /**
+     * If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+     * attempt is charged.
+     */
     stopSuperseded?: boolean | undefined;
     /** RatePeriod is the window of rate_limit, from a second to a day. 0 means a second. */
     ratePeriodMs?: number | undefined;
     /**
-     * Budget limits the sum of the costs that are delivered within any budget_period; 0 means no limit. It is
-     * set like rate_limit.
+     * Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+     * limit. It is set like rate_limit.
      */
     budget?: number | string | undefined;
     /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
@@ -2338,17 +2413,17 @@ export interface ListGroupsRequest {
     /** Counts also requests each group's counts, for which all partitions are asked. */
     counts?: boolean | undefined;
     /**
-     * By is the sort order: "name" (the default), "dead" (most dead letters first) or "behind". With "behind",
-     * groups that are stalled or falling behind come first, sorted by their oldest packet. The groups that need
-     * longest to catch up follow. A key with only the read permission gets a page sorted by name, without
-     * counts and flow.
+     * The field `by` is the sort order: "name" (the default), "dead" (most dead letters first) or "behind".
+     * With "behind", groups that are stalled or falling behind come first, sorted by their oldest packet. The
+     * groups that need longest to catch up follow. A key with only the read permission gets a page sorted by
+     * name, without counts and flow.
      */
     by?: string | undefined;
-    /** Contains selects the groups that have this text in their names. Case is ignored. */
+    /** If `contains` is set, only groups whose names contain this text are returned. Case is ignored. */
     contains?: string | undefined;
     /** Limit is the page size: at most 1,000; 0 means 100. */
     limit?: number | undefined;
-    /** Offset is the number of groups before the page. */
+    /** Offset is the number of groups to skip before the page begins. */
     offset?: number | undefined;
 }
 export interface PurgeGroupRequest {
@@ -2372,7 +2447,7 @@ export interface ListRepositoriesRequest {
     cursor?: string | undefined;
 }
 export interface ListStuckRepositoriesRequest {
-    /** Limit is the most repositories to return: at most 100; 0 means 20. */
+    /** Limit is the maximum number of repositories to return: at most 100; 0 means 20. */
     limit?: number | undefined;
 }
 export interface CancelPacketRequest {
@@ -2383,8 +2458,8 @@ export interface ErasePacketRequest {
     /** WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no wait. */
     waitMs?: number | undefined;
     /**
-     * Forgotten makes the call accept an unknown packet_id. Use it for a packet that was refused, or was
-     * settled before the dedup window. The call then cannot detect a mistyped id.
+     * If `forgotten` is true, the call accepts an unknown packet_id. Use it for a packet that was refused, or
+     * was settled before the dedup window. The call then cannot detect a mistyped id.
      */
     forgotten?: boolean | undefined;
 }
@@ -2459,7 +2534,10 @@ export interface UpdateScheduleRequest {
 export interface ListSchedulesRequest {
     /** Cursor continues a previous call; empty starts at the beginning. */
     cursor?: string | undefined;
-    /** Limit is the page size: at most 256; 0 means 256. A page of large packets is shorter. */
+    /**
+     * Limit is the page size: at most 256; 0 means 256. A page may have fewer schedules if their packets are
+     * large.
+     */
     limit?: number | undefined;
 }
 export interface ListWorkersRequest {
@@ -2475,19 +2553,25 @@ export interface ListGroupWorkersRequest {
     cursor?: string | undefined;
 }
 export interface ListSlowPacketsRequest {
-    /** Group selects one group's packets; empty selects all groups. */
+    /**
+     * If `group` is set, only that group's packets are returned. Otherwise the packets of all groups are
+     * returned.
+     */
     group?: string | undefined;
-    /** All selects all namespaces instead of only the call's namespace. It needs a cluster-wide key. */
+    /**
+     * If `all` is true, the response covers all namespaces instead of only the call's namespace. This needs a
+     * cluster-wide key.
+     */
     all?: boolean | undefined;
-    /** Limit is at most 200; 0 means 20. */
+    /** Limit is the maximum number of packets to return: at most 200; 0 means 20. */
     limit?: number | undefined;
 }
 export interface ListFindingsRequest {
-    /** Limit is the most findings to return: at most 1,000; 0 means 50. */
+    /** Limit is the maximum number of findings to return: at most 1,000; 0 means 50. */
     limit?: number | undefined;
 }
 export interface GetFiguresRequest {
-    /** Since omits the points up to this time. Pass the previous response's next_since. */
+    /** If `since` is set, only later points are returned. Pass the previous response's next_since. */
     since?: Date | undefined;
 }
 export interface DrainNodeRequest {
@@ -2524,8 +2608,8 @@ export interface CreateKeyRequest {
     /** WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one is generated. */
     webhookSecret?: string | undefined;
     /**
-     * Cluster selects the cluster-wide keys instead of the keys of the call's namespace. Cluster-wide keys may
-     * have the permissions admin, monitor and read.
+     * If `cluster` is true, the request applies to the cluster-wide keys instead of the keys of the call's
+     * namespace. Cluster-wide keys may have the permissions admin, monitor and read.
      */
     cluster?: boolean | undefined;
 }
@@ -2548,7 +2632,7 @@ export interface RevokeKeyRequest {
 }
 export interface ListKeysRequest {
     cluster?: boolean | undefined;
-    /** Limit is the page size; 0 means all keys, which are at most 1,000. */
+    /** Limit is the page size. If it is 0, all keys are returned. There are at most 1,000 keys. */
     limit?: number | undefined;
     /** Cursor continues a previous call; empty starts at the beginning. */
     cursor?: string | undefined;
@@ -2580,8 +2664,9 @@ export declare class Admin {
     /** ReadPackets returns a repository's stored packets in order. It takes no lease. */
     readPackets(repo: string, request?: ReadPacketsRequest, options?: AdminOptions): Promise<ReadPacketsResponse>;
     /**
-     * ReadLane returns the states of consecutive packets of a repository in one group, without their contents.
-     * Ids, kinds and errors need the permission read for the repository.
+     * ReadLane returns, for one group, the states of consecutive packets of a repository. It returns no
+     * contents. Ids, kinds and errors are included only if the key has the `read` permission for the
+     * repository.
      */
     readLane(request?: ReadLaneRequest, options?: AdminOptions): Promise<ReadLaneResponse>;
     /**
@@ -2644,7 +2729,10 @@ export declare class Admin {
     listGroups(request?: ListGroupsRequest, options?: AdminOptions): Promise<ListGroupsResponse>;
     /** GetGroup returns one group. */
     getGroup(group: string, options?: AdminOptions): Promise<Group>;
-    /** GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its demand. */
+    /**
+     * GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast
+     * of its demand.
+     */
     getGroupHistory(group: string, options?: AdminOptions): Promise<GetGroupHistoryResponse>;
     /**
      * PurgeGroup counts the packets that wait for a group, or removes those that an earlier call has counted.
@@ -2662,8 +2750,9 @@ export declare class Admin {
      */
     listRepositories(request?: ListRepositoriesRequest, options?: AdminOptions): Promise<ListRepositoriesResponse>;
     /**
-     * ListStuckRepositories returns the repositories in which a group makes no progress without intervention,
-     * and the causes. It reads indexes, so its cost does not depend on the number of repositories.
+     * ListStuckRepositories returns the repositories in which a group makes no progress unless somebody acts.
+     * It also returns the cause for each. It reads indexes, so its cost does not depend on the number of
+     * repositories.
      */
     listStuckRepositories(group: string, request?: ListStuckRepositoriesRequest, options?: AdminOptions): Promise<ListStuckRepositoriesResponse>;
     /**
@@ -2707,8 +2796,8 @@ export declare class Admin {
     /** ListGroupWorkers returns the workers of one group, from all nodes. */
     listGroupWorkers(group: string, request?: ListGroupWorkersRequest, options?: AdminOptions): Promise<ListWorkersResponse>;
     /**
-     * ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each
-     * node remembers up to ten repositories of each group, and forgets them when it restarts.
+     * ListSlowPackets returns the slowest packets of the last 15 minutes, and how long each stage took. For
+     * each group, a node remembers the packets of up to ten repositories, and forgets them when it restarts.
      */
     listSlowPackets(request?: ListSlowPacketsRequest, options?: AdminOptions): Promise<ListSlowPacketsResponse>;
     /**
@@ -2737,8 +2826,8 @@ export declare class Admin {
      */
     preferZones(request?: PreferZonesRequest, options?: AdminOptions): Promise<PreferZonesResponse>;
     /**
-     * DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It returns
-     * once the request is recorded, before the leaders have moved.
+     * DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The
+     * call returns once the request is recorded, before the leaders have moved.
      */
     drainZone(zone: string, request?: DrainZoneRequest, options?: AdminOptions): Promise<DrainZoneResponse>;
     /**
@@ -2752,8 +2841,8 @@ export declare class Admin {
     rotateKey(name: string, request?: RotateKeyRequest, options?: AdminOptions): Promise<RotateKeyResponse>;
     /** RevokeKey makes a key invalid, and ends its open calls. It may be repeated. */
     revokeKey(name: string, request?: RevokeKeyRequest, options?: AdminOptions): Promise<RevokeKeyResponse>;
-    /** ListKeys lists the keys of a namespace, or those of the whole cluster, sorted by name. */
+    /** ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name. */
     listKeys(request?: ListKeysRequest, options?: AdminOptions): Promise<ListKeysResponse>;
-    /** ListAudit lists the audit records, by default oldest first. */
+    /** ListAudit lists the audit records. By default, the oldest record comes first. */
     listAudit(request?: ListAuditRequest, options?: AdminOptions): Promise<ListAuditResponse>;
 }

@@ -159,8 +159,9 @@ class Admin {
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [repo], request, options);
     }
     /**
-     * ReadLane returns the states of consecutive packets of a repository in one group, without their contents.
-     * Ids, kinds and errors need the permission read for the repository.
+     * ReadLane returns, for one group, the states of consecutive packets of a repository. It returns no
+     * contents. Ids, kinds and errors are included only if the key has the `read` permission for the
+     * repository.
      */
     readLane(request = {}, options) {
         const route = { method: "GET", path: "/v1/lane", fixed: "", query: ["repo", "group", "from", "limit"], request: "ReadLaneRequest", answer: "ReadLaneResponse", idempotent: true, lasts: false };
@@ -274,7 +275,10 @@ class Admin {
         const route = { method: "GET", path: "/v1/groups/{group}", fixed: "", query: [], request: "GetGroupRequest", answer: "Group", idempotent: true, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [group], {}, options);
     }
-    /** GetGroupHistory returns a group with its counts and flow, its last hour, and the forecast of its demand. */
+    /**
+     * GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast
+     * of its demand.
+     */
     getGroupHistory(group, options) {
         const route = { method: "GET", path: "/v1/groups/{group}/history", fixed: "", query: [], request: "GetGroupHistoryRequest", answer: "GetGroupHistoryResponse", idempotent: true, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [group], {}, options);
@@ -304,8 +308,9 @@ class Admin {
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [], request, options);
     }
     /**
-     * ListStuckRepositories returns the repositories in which a group makes no progress without intervention,
-     * and the causes. It reads indexes, so its cost does not depend on the number of repositories.
+     * ListStuckRepositories returns the repositories in which a group makes no progress unless somebody acts.
+     * It also returns the cause for each. It reads indexes, so its cost does not depend on the number of
+     * repositories.
      */
     listStuckRepositories(group, request = {}, options) {
         const route = { method: "GET", path: "/v1/groups/{group}/stuck", fixed: "", query: ["limit"], request: "ListStuckRepositoriesRequest", answer: "ListStuckRepositoriesResponse", idempotent: true, lasts: false };
@@ -394,8 +399,8 @@ class Admin {
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [group], request, options);
     }
     /**
-     * ListSlowPackets returns the slowest packets of the last 15 minutes, with the time of each stage. Each
-     * node remembers up to ten repositories of each group, and forgets them when it restarts.
+     * ListSlowPackets returns the slowest packets of the last 15 minutes, and how long each stage took. For
+     * each group, a node remembers the packets of up to ten repositories, and forgets them when it restarts.
      */
     listSlowPackets(request = {}, options) {
         const route = { method: "GET", path: "/v1/slow", fixed: "", query: ["group", "all", "limit"], request: "ListSlowPacketsRequest", answer: "ListSlowPacketsResponse", idempotent: true, lasts: false };
@@ -445,8 +450,8 @@ class Admin {
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [], request, options);
     }
     /**
-     * DrainZone moves all leaderships out of a zone, or cancels that. The zone keeps its replicas. It returns
-     * once the request is recorded, before the leaders have moved.
+     * DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The
+     * call returns once the request is recorded, before the leaders have moved.
      */
     drainZone(zone, request = {}, options) {
         const route = { method: "POST", path: "/v1/zones/{zone}/drain", fixed: "", query: [], request: "DrainZoneRequest", answer: "DrainZoneResponse", idempotent: false, lasts: false };
@@ -475,12 +480,12 @@ class Admin {
         const route = { method: "DELETE", path: "/v1/keys/{name}", fixed: "", query: ["cluster"], request: "RevokeKeyRequest", answer: "RevokeKeyResponse", idempotent: false, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [name], request, options);
     }
-    /** ListKeys lists the keys of a namespace, or those of the whole cluster, sorted by name. */
+    /** ListKeys lists either a namespace's keys or the cluster-wide keys. The list is sorted by name. */
     listKeys(request = {}, options) {
         const route = { method: "GET", path: "/v1/keys", fixed: "", query: ["cluster", "limit", "cursor", "prefix"], request: "ListKeysRequest", answer: "ListKeysResponse", idempotent: true, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [], request, options);
     }
-    /** ListAudit lists the audit records, by default oldest first. */
+    /** ListAudit lists the audit records. By default, the oldest record comes first. */
     listAudit(request = {}, options) {
         const route = { method: "GET", path: "/v1/audit", fixed: "", query: ["since", "until", "key_name", "all", "limit", "cursor", "newest_first"], request: "ListAuditRequest", answer: "ListAuditResponse", idempotent: true, lasts: false };
         return (0, convert_js_1.invoke)(this.#send, shapes, route, [], request, options);

@@ -6,7 +6,7 @@ export interface Request {
     method: "GET" | "POST" | "DELETE";
     /** The escaped path, including the query. */
     path: string;
-    /** Bytes are sent as protobuf, and an object as JSON. */
+    /** A Uint8Array is sent as protobuf. Any other object is sent as JSON. */
     body?: Uint8Array | object | undefined;
     headers?: Record<string, string>;
     signal?: AbortSignal | undefined;
@@ -19,7 +19,7 @@ export interface Request {
 }
 /** Options that end a call early. */
 export interface CallOptions {
-    /** Makes the call reject with the signal's reason. A request that was already sent may still take effect. */
+    /** If this signal aborts, the call rejects with the signal's reason. A request that was already sent may still take effect. */
     signal?: AbortSignal | undefined;
     /** How long to keep trying. Default: the client's `timeoutMs`. */
     timeoutMs?: number | undefined;
@@ -43,19 +43,19 @@ export declare class Connection {
     private current;
     private discoverAt;
     constructor(settings: Settings, platform: Platform, timeoutMs: number);
-    /** Aborts with a ClosedError when the client is closed. */
+    /** A signal that aborts with a ClosedError when the client is closed. */
     get closed(): AbortSignal;
     get pulses(): Pulses | undefined;
     /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
     get address(): string;
-    /** Moves on to the next node, unless another request has done so already. */
+    /** Records that an address has failed, and switches to the next node unless another request has already switched. */
     failed(address: string): void;
     private probe;
     /** Adds the address of a confirmed cluster member. If the list is full, the oldest discovered address is removed. */
     add(address: string): void;
-    /** Returns the full form of an address that the node at `from` has advertised, or undefined if this client cannot use the address. */
+    /** Adds the scheme to an address that the node at `from` has advertised. Returns undefined if this client cannot use the address. */
     advertised(host: string, from: string): string | undefined;
-    /** Adds the cluster's other nodes in the background, unless that was done recently. */
+    /** Finds the cluster's other nodes in the background, and adds their addresses. It does nothing if it ran recently. */
     discover(): void;
     /**
      * Sends a request once, and resolves when the headers of a successful answer have arrived. The caller must read the

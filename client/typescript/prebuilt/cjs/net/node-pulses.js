@@ -2,7 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.startPulseThread = startPulseThread;
 exports.repeatInThread = repeatInThread;
-// Pulses show a node that a silent worker is busy, and not frozen. A separate thread sends the pulses of all streams.
+// Sends pulses, which tell a node that a silent worker is busy and not frozen. A separate thread sends the pulses of all streams.
 // The thread keeps running while the event loop is blocked, but stops when the whole process is suspended.
 const node_worker_threads_1 = require("node:worker_threads");
 /** The thread's source code. It is a string, so that bundlers neither drop nor rewrite it. */

@@ -2,7 +2,7 @@ export type NodeState = "unknown" | "serving" | "unready" | "down";
 /** The state of the node at one address. */
 export declare class Node {
     readonly address: string;
-    /** Requests set `sent` and `heard` when they send or receive data. Each tick resets both flags. */
+    /** A request sets `sent` when it sends data, and sets `heard` when it receives data. Each tick resets both flags. */
     sent: boolean;
     heard: boolean;
     /** One abort function for each open request. The functions are called when the node stops answering. */
@@ -30,7 +30,7 @@ export declare class Node {
     onTick(now: number, limitMs: number): boolean;
     record(state: NodeState, tookMs: number, now: number): void;
 }
-/** The nodes at a connection's addresses. */
+/** Tracks the state of each node whose address the connection knows. */
 export declare class Nodes {
     private readonly addresses;
     private readonly ask;
@@ -42,11 +42,11 @@ export declare class Nodes {
     /** `ask` probes one address, and never rejects. */
     constructor(addresses: readonly string[], ask: (address: string, signal: AbortSignal) => Promise<NodeState>);
     at(address: string): Node;
-    /** Returns the address of the first near, healthy node, starting at index `from`. If there is none, it prefers any node that answers. */
+    /** Returns the address of the first near, healthy node. The search starts at index `from`. If no node qualifies, it prefers a node that answers. */
     pick(from: number): string;
     /** Makes `pick` prefer any other node for a few seconds. */
     avoid(address: string): void;
-    /** Returns a promise that resolves when `pick` has enough measurements, or undefined if no wait is needed. */
+    /** If `pick` still needs measurements, returns a promise that resolves when they are complete. Otherwise returns undefined. */
     measure(): Promise<void> | undefined;
     /** Probes the nodes for as long as there are requests. */
     watch(): void;

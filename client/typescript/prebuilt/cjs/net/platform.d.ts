@@ -1,6 +1,6 @@
-/** Certificates for TLS, each as PEM text or as the path of a PEM file. Files are read again for each connection. */
+/** Certificates for TLS. Each value is either PEM text or the path of a PEM file. Files are read again for each connection. */
 export interface TlsOptions {
-    /** The CAs to trust, instead of the system's. */
+    /** The certificate authorities to trust. They replace the system's authorities. */
     ca?: string | Uint8Array | undefined;
     caFile?: string | undefined;
     /** A client certificate. */
@@ -34,18 +34,18 @@ export interface Exchange {
     response: Promise<HttpResponse>;
     /** Reports whether the node may have received the request. */
     mayHaveArrived(error: unknown): boolean;
-    /** Makes `response`, or the reading of its body, fail. */
+    /** Aborts the request. `response` then rejects. If the headers have already arrived, reading the body fails instead. */
     abort(): void;
 }
 /** Repeats requests even while the event loop is blocked. */
 export interface Pulses {
     /** Resolves when `repeat` is ready for use. Rejects if pulses cannot be sent. */
     start(): Promise<void>;
-    /** Sends a request at each interval until the signal aborts, and resolves after the first one. */
+    /** Sends the request at each interval until the signal aborts. The promise resolves after the first request. */
     repeat(request: HttpRequest, intervalMs: number, signal: AbortSignal): Promise<void>;
 }
 export interface Transport {
-    /** Absent where the runtime has no threads. */
+    /** The sender of pulses. It is undefined if the runtime has no threads. */
     readonly pulses?: Pulses;
     /** Sends a request. If `background` is true and the runtime supports it, the request does not keep the process alive. */
     send(request: HttpRequest, background: boolean): Exchange;
@@ -62,7 +62,7 @@ export interface Platform {
     processName?(): string;
     gzip: Codec;
     zstd: Codec | undefined;
-    /** Gives each call of a handler a copy of the present async context, where the runtime has one. */
+    /** Wraps a handler so that each call gets its own copy of the current async context. Only runtimes with async contexts have this method. */
     isolate?<Input>(handler: (input: Input) => unknown): (input: Input) => unknown;
     transport(tls: TlsOptions): Transport;
     readFile(path: string): Uint8Array;

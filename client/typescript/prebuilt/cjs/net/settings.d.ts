@@ -1,14 +1,14 @@
 import type { Platform, TlsOptions } from "./platform.js";
 export interface AccessOptions {
-    /** A key, as `waystation key create` prints it; "" means none. Default: `WAYSTATION_KEY_FILE`, or else `WAYSTATION_KEY`. */
+    /** The key that `waystation key create` has printed. Pass "" to use no key. Default: `WAYSTATION_KEY_FILE`, or else `WAYSTATION_KEY`. */
     key?: string | undefined;
     /** A file with the key. It is read again every second, so a rotated key needs no restart. */
     keyFile?: string | undefined;
     /** Default: `WAYSTATION_NAMESPACE`, or else the key's namespace, or else `default`. */
     namespace?: string | undefined;
     /**
-     * `true` or certificates turn TLS on. `false` turns it off, even with a key. Default: the `WAYSTATION_TLS…` variables.
-     * Without those, TLS is used for `https://` addresses, and whenever a key is sent to another host.
+     * Pass `true` or certificates to turn TLS on. Pass `false` to turn it off, even if a key is set. Default: the `WAYSTATION_TLS…` variables.
+     * If those variables are not set, TLS is used for `https://` addresses, and whenever a key is sent to another host.
      */
     tls?: boolean | TlsOptions | undefined;
 }
@@ -26,7 +26,7 @@ export declare class Settings {
     constructor(address: string | readonly string[] | undefined, options: AccessOptions, platform: Platform);
     /** Adds the scheme and port to an address. Sending a key to another host requires TLS, unless `tls` is false. */
     origin(address: string): string;
-    /** Returns the headers of every request, in a new object. */
+    /** Returns a new object with the headers that every request must carry. */
     headers(): Record<string, string>;
     private readKey;
 }

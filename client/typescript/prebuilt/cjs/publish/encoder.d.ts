@@ -10,7 +10,7 @@ export interface Encoded {
     /** The packet's tracing span. It must be ended when the packet is stored or fails. */
     send: Send | undefined;
 }
-/** Checks, compresses and encodes packets. The result shares no memory with the arguments, so callers may reuse theirs. */
+/** Checks, compresses and encodes packets. The result shares no memory with the arguments, so callers may reuse their buffers. */
 export declare class Encoder {
     private readonly compression;
     private readonly tracing?;

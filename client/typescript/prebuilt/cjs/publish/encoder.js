@@ -10,7 +10,7 @@ const writer_js_1 = require("../wire/writer.js");
 const SLAB = 64 << 10;
 const MIN_COMPRESSED = 1024;
 const NOT_ASCII = /[^ -~]/;
-/** Checks, compresses and encodes packets. The result shares no memory with the arguments, so callers may reuse theirs. */
+/** Checks, compresses and encodes packets. The result shares no memory with the arguments, so callers may reuse their buffers. */
 class Encoder {
     compression;
     tracing;
@@ -40,7 +40,7 @@ class Encoder {
     }
     compressAndWrite(repo, content, options) {
         const { encoding } = this.compression;
-        // Content with idByContent is not compressed, so that its id does not depend on the sender's compression setting.
+        // If `idByContent` is set, the content is not compressed, so that the id does not depend on the sender's compression setting.
         if (!encoding || content.length < MIN_COMPRESSED || options.idByContent || (options.contentEncoding ?? "identity") !== "identity") {
             return this.write(repo, content, options);
         }

@@ -1,6 +1,6 @@
 import { type Outgoing, type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
-/** The node remembers the receipts of this many positions of a producer and repository. */
+/** For each producer and repository, the node remembers the receipts of this many positions. */
 export declare const MAX_IN_FLIGHT = 1024;
 /** A packet that waits for its receipt. */
 export interface Entry extends Outgoing {
@@ -9,12 +9,12 @@ export interface Entry extends Outgoing {
     epoch: number;
     position: number;
     inFlight: boolean;
-    /** An earlier try may have been accepted, or may still be on its way. */
+    /** Whether an earlier try may have been accepted, or may still be on its way to the node. */
     maybeAccepted: boolean;
     /** Whether the caller has received a receipt or an error. An ended entry stays in the lane while later packets depend on its position. */
     ended: boolean;
 }
-/** Receives the outcome of each entry that has not ended. It must set `ended`. */
+/** A callback that receives an entry's outcome, unless the entry has already ended. The callback must set `entry.ended`. */
 export type Finish<E> = (entry: E, receipt: Receipt | undefined, error?: Error) => void;
 export declare class Lane<E extends Entry> {
     epoch: number;
@@ -26,7 +26,7 @@ export declare class Lane<E extends Entry> {
     refusal: Refusal | undefined;
     /** The longest delay that the last answer asked for. */
     askedMs: number;
-    /** The node knows a higher epoch of the producer. */
+    /** Whether the node has refused this lane's epoch because it knows a higher epoch of the producer. */
     fenced: boolean;
     private hole;
     private next;
@@ -41,7 +41,7 @@ export declare class Lane<E extends Entry> {
     step(): "nothing" | "epoch" | "send";
     /** Renumbers the remaining packets from 1. */
     startEpoch(epoch: number): void;
-    /** Appends as many packets to a frame as fit, and returns their size. An empty frame accepts a packet of any size. */
+    /** Appends packets to a frame while they fit, and returns their total size. An empty frame accepts a packet of any size. */
     take(frame: E[], maxPackets: number, maxBytes: number): number;
     /** Processes the results of this lane's packets, which begin at index `start` of the frame. Returns the index after the last of them. */
     answer(frame: readonly E[], results: readonly (Receipt | Refusal)[], start: number, finish: Finish<E>): number;

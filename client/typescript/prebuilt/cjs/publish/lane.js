@@ -1,12 +1,12 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Lane = exports.MAX_IN_FLIGHT = void 0;
-// A lane decides, for one repository, which packets are sent next and under which positions, and what an answer means for
-// them. It has no clock and no IO.
+// A lane is the queue of one repository. It selects the next packets to send, assigns their positions, and processes the node's
+// answers. It has no clock and no IO.
 //
 // The node accepts a producer's positions only in order, and answers a repeated position with the original receipt. So
 // after any failure the lane resends from its oldest packet, without knowing what arrived. Requests on different
-// connections can overtake each other, so a lane has at most one request in flight: each `take` needs its `answer`.
+// connections can overtake each other, so a lane has at most one request in flight. The caller must call `answer` after each `take`.
 //
 // A packet gets its position when it is first sent, and a position is never used for another packet. If a numbered
 // packet ends without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets are
@@ -14,7 +14,7 @@ exports.Lane = exports.MAX_IN_FLIGHT = void 0;
 // positions, because they may have been accepted there.
 const errors_js_1 = require("../errors.js");
 const publish_js_1 = require("../wire/publish.js");
-/** The node remembers the receipts of this many positions of a producer and repository. */
+/** For each producer and repository, the node remembers the receipts of this many positions. */
 exports.MAX_IN_FLIGHT = 1024;
 const MIN_IN_FLIGHT = 16;
 class Lane {
@@ -27,7 +27,7 @@ class Lane {
     refusal;
     /** The longest delay that the last answer asked for. */
     askedMs = 0;
-    /** The node knows a higher epoch of the producer. */
+    /** Whether the node has refused this lane's epoch because it knows a higher epoch of the producer. */
     fenced = false;
     hole;
     next = 1;
@@ -63,7 +63,7 @@ class Lane {
         for (const entry of this.entries)
             entry.position = 0;
     }
-    /** Appends as many packets to a frame as fit, and returns their size. An empty frame accepts a packet of any size. */
+    /** Appends packets to a frame while they fit, and returns their total size. An empty frame accepts a packet of any size. */
     take(frame, maxPackets, maxBytes) {
         const start = frame.length;
         let bytes = 0;

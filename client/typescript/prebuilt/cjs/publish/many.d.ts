@@ -18,7 +18,7 @@ export declare class UnsentError extends WaystationError {
     name: string;
     /**
      * @param failures The failed packets, sorted by index.
-     * @param taken How many packets were read from the source. Those that are not among the failures are stored.
+     * @param taken How many packets were read from the source. Each of these packets is either stored or listed in `failures`.
      */
     constructor(failures: {
         index: number;

@@ -43,15 +43,15 @@ export declare class Publisher {
     private cancelSweep;
     private cancelExitWarning;
     constructor(connection: Connection, window: Window, producer: string | undefined);
-    /** Queues a packet. Exactly one of resolve and reject is called. The signal must not have aborted yet. */
+    /** Queues a packet. Later, either `resolve` or `reject` is called once. The signal must not have aborted yet. */
     push(packet: Encoded, options: CallOptions, resolve: Pending["resolve"], reject: Pending["reject"], index?: number): Pending;
-    /** Fails a packet now. It may still be stored if it was sent. */
+    /** Fails a packet immediately. If the packet was already sent, the node may still store it. */
     withdraw(entry: Pending, error: Error): void;
     /** Fails all packets. */
     close(): void;
     private awaitBytes;
     private laneOf;
-    /** Removes idle lanes. Their repositories later restart under a higher epoch. A stable name keeps its lanes, as it cannot raise its own epoch. */
+    /** Removes idle lanes, which later restart under a higher epoch. Lanes stay if the producer name is stable, because the cluster issues its epochs. */
     private evictIdleLanes;
     private advance;
     private nextEpoch;

@@ -1,6 +1,6 @@
 import type { Connection } from "../net/connection.js";
 import { type Routes } from "../wire/publish.js";
-/** A repository, and the cache of its hash. */
+/** A repository and its cached partition. The partition is valid while `layout` equals the router's layout. */
 export interface Routed {
     /** The repository's name, or "" for a packet that may go to any node. */
     readonly repo: string;
@@ -12,7 +12,7 @@ export declare const ASK_FOR_ROUTES: {
 };
 export declare class Router {
     private readonly connection;
-    /** Changes whenever repositories may need another address. */
+    /** A counter that changes whenever the address for a repository may have changed. */
     version: number;
     private readonly targets;
     private readonly addressOfNode;
@@ -33,7 +33,7 @@ export declare class Router {
     failed(address: string): void;
     /** Records that a node could not reach a packet's leader. The node may be cut off from the cluster, so its routes may be outdated. */
     doubt(address: string): void;
-    /** Keeps the leader with the higher term for each partition, because a node may report outdated leaders. */
+    /** For each partition, keeps the leader that has the higher term, because a node may report outdated leaders. */
     private mergeLeaders;
     private identify;
     /** Requests the routes from the selected addresses, by sending an empty frame to each. */

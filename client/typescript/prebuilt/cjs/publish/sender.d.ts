@@ -8,7 +8,7 @@ export declare class Sender {
     private readonly connection;
     private readonly producer;
     readonly router: Router;
-    /** The most packets in a frame. It shrinks if a node's settings or a proxy refuse a frame as too large. */
+    /** The maximum number of packets in a frame. It shrinks if a node or a proxy refuses a frame because of its size. */
     maxPackets: number;
     /** The number of timeouts since the last answer. Each one doubles the next timeout, because the network may just be slow. */
     private unanswered;

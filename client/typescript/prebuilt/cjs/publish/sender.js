@@ -16,7 +16,7 @@ class Sender {
     connection;
     producer;
     router;
-    /** The most packets in a frame. It shrinks if a node's settings or a proxy refuse a frame as too large. */
+    /** The maximum number of packets in a frame. It shrinks if a node or a proxy refuses a frame because of its size. */
     maxPackets = lane_js_1.MAX_IN_FLIGHT;
     /** The number of timeouts since the last answer. Each one doubles the next timeout, because the network may just be slow. */
     unanswered = 0;

@@ -12,7 +12,7 @@ const reader_js_1 = require("../wire/reader.js");
 const result_js_1 = require("./result.js");
 /** The longest wait of one request. Longer waits are split, so that the client notices a node that has died silently. */
 const MAX_WAIT_MS = 20_000;
-/** The path of a packet's result, or of its output. A number is a sequence, and a string is an id. */
+/** Returns the URL path of a packet's result or output. `packet` is the packet's sequence (a number) or its id (a string). */
 function resultPath(repo, packet, group, suffix = "") {
     (0, packet_js_1.checkRepo)(repo);
     if (typeof packet === "number")
@@ -22,13 +22,13 @@ function resultPath(repo, packet, group, suffix = "") {
     const by = typeof packet === "number" ? "sequence" : "id";
     return (0, connection_js_1.route) `/v1/repos/${repo}/results/${packet}` + suffix + (0, connection_js_1.route) `?group=${group}&by=${by}`;
 }
-/** Sends one long-polling request, which waits until the deadline but at most MAX_WAIT_MS. */
+/** Sends one long-polling request. The request waits until the deadline, but for no longer than MAX_WAIT_MS. */
 function wait(connection, path, body, deadline, options) {
     return connection.retry({ ...options, repeatable: true }, (address, leftMs) => {
         // A request with a body waits at least 1 ms, because 0 would select the node's default wait.
         const waitMs = Math.ceil(Math.max(Math.min(deadline - performance.now(), MAX_WAIT_MS), body ? 1 : 0));
         const silenceMs = waitMs + Math.min(connection_js_1.SILENCE_MS, Math.max(leftMs - waitMs, 1000));
-        // Without `empty`, a packet that is done without a result would be reported as not found.
+        // `empty=true` is needed because the node otherwise answers "not found" if a packet is done but has no result.
         const query = `&wait_ms=${waitMs}${body ? "" : "&empty=true"}`;
         return connection.jsonAt(address, { method: body ? "POST" : "GET", path: path + query, body, signal: options.signal, silenceMs });
     });
@@ -38,7 +38,7 @@ async function getResult(connection, repo, packet, options) {
     const first = await wait(connection, resultPath(repo, packet, options.group), undefined, deadline, options);
     return (0, result_js_1.resultOf)(await whilePending(connection, first, deadline, options));
 }
-/** Publishes an encoded packet that has an id, and waits for its result. */
+/** Publishes an encoded packet, and waits for its result. The packet must have an id. */
 async function call(connection, encoded, options) {
     const deadline = performance.now() + (options.timeoutMs ?? connection.timeoutMs);
     const { repo, body } = packetJson(encoded, options);

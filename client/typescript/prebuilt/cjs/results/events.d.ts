@@ -1,7 +1,7 @@
 export interface ServerEvent {
     name: string;
     data: string;
-    /** The id to resume from, which may be that of an earlier event. */
+    /** The id from which to resume the stream. If this event has no id, it is the id of an earlier event. */
     id: string;
 }
 /**

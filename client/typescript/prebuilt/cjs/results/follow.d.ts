@@ -2,7 +2,7 @@ import { type CallOptions, type Connection } from "../net/connection.js";
 import { type Result } from "./result.js";
 /** One event of a packet's live output. An attempt's number is reused if that attempt did not count against the limit. */
 export type OutputEvent = 
-/** An attempt's output begins. Discard the output before it. */
+/** The output of a new attempt begins. The reader should discard all earlier output. */
 {
     type: "attempt";
     attempt: number;
@@ -14,16 +14,16 @@ export type OutputEvent =
     data: Uint8Array;
     text: string;
 }
-/** The attempt's output may lack its end. */
+/** The end of the attempt's output may be missing. */
  | {
     type: "truncated";
     attempt: number;
 }
-/** The last event. A packet that is dead, cancelled or superseded is an outcome, not an error. */
+/** The last event. It is also sent if the packet is dead, cancelled or superseded; no error is thrown in those cases. */
  | {
     type: "outcome";
     attempt: number;
     result: Result;
 };
-/** Reads the events at a path. After a failure it continues at any node, from the last event, so each byte arrives once. */
+/** Reads the events at a URL path. After a failure, it connects to any node and resumes after the last event, so each byte arrives once. */
 export declare function follow(connection: Connection, path: string, options: CallOptions): AsyncGenerator<OutputEvent, void>;

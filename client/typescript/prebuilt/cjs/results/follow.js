@@ -11,7 +11,7 @@ const events_js_1 = require("./events.js");
 const result_js_1 = require("./result.js");
 /** The timeout for a silent stream. The node sends a heartbeat every 15 s. */
 const SILENCE_MS = 25_000;
-/** Reads the events at a path. After a failure it continues at any node, from the last event, so each byte arrives once. */
+/** Reads the events at a URL path. After a failure, it connects to any node and resumes after the last event, so each byte arrives once. */
 async function* follow(connection, path, options) {
     const { signal } = options;
     let lastId = "";

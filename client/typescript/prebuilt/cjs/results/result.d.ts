@@ -7,16 +7,16 @@ export interface Result {
     readonly sequence: number;
     readonly group: string;
     readonly state: ResultState;
-    /** Undefined if the worker returned nothing, or if the result has expired. */
+    /** The bytes that the worker returned. It is undefined if the worker returned nothing, or if the result has expired. */
     readonly content: Uint8Array | undefined;
-    /** The content as UTF-8, or "". */
+    /** The content, decoded as UTF-8. It is "" if there is no content. */
     readonly text: string;
     readonly expiresAt: Date | undefined;
     /** Why the packet is a dead letter (see also `attempts` and `lastError`), or why it was removed from this group alone. */
     readonly reason: string;
     readonly attempts: number;
     readonly lastError: string;
-    /** The sequence of the packet that has replaced a superseded one. */
+    /** If this packet was superseded, this is the sequence of the packet that replaced it. */
     readonly supersededBy: number;
     /** The packet's id. Only `call` sets `id` and `contentDiffers`, which mean the same as in a Receipt. */
     readonly id: string;
@@ -37,7 +37,7 @@ export interface ResultJson {
     content_differs?: boolean;
 }
 export declare function resultOf(json: ResultJson): Result;
-/** The packet of a call is stored, but is not done. The code is its state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
+/** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 export declare class NoResultError extends WaystationError {
     readonly result: Result;
     name: string;

@@ -25,7 +25,7 @@ function resultOf(json) {
         contentDiffers: json.content_differs ?? false,
     };
 }
-/** The packet of a call is stored, but is not done. The code is its state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
+/** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 class NoResultError extends errors_js_1.WaystationError {
     result;
     name = "NoResultError";

@@ -34,7 +34,7 @@ export interface Tracer {
 export interface TracerProvider {
     getTracer(name: string): Tracer;
 }
-/** The module "@opentelemetry/api", as from `import * as otel from "@opentelemetry/api"`. */
+/** The type of `otel` after `import * as otel from "@opentelemetry/api"`. */
 export interface OpenTelemetry {
     ROOT_CONTEXT: Context;
     context: {

@@ -3,5 +3,5 @@ import type { Context, OpenTelemetry, SpanContext } from "./api.js";
 export declare function parseTraceparent(text: string): SpanContext | undefined;
 /** Formats a span as a traceparent. Returns undefined if the span is missing or invalid, as it is when no SDK is installed. */
 export declare function formatTraceparent(span: SpanContext | undefined): string | undefined;
-/** Returns a context with only the given span, or an empty one. */
+/** Returns a context that contains only the given span. If `span` is undefined, the context is empty. */
 export declare function contextOf(api: OpenTelemetry, span: SpanContext | undefined): Context;

@@ -4,25 +4,25 @@ import type { WorkConfig } from "../work/options.js";
 import { type Packet } from "../work/packet.js";
 import type { OpenTelemetry, Span, Tracer, TracerProvider } from "./api.js";
 export interface TracingOptions {
-    /** Turns on spans. Pass the module "@opentelemetry/api". */
+    /** To turn tracing on, pass the module "@opentelemetry/api". */
     tracing?: OpenTelemetry | undefined;
     /** The provider to use instead of the global provider. It needs the option `tracing`. */
     tracerProvider?: TracerProvider | undefined;
 }
-/** Returns undefined if tracing is off. */
+/** Checks the tracing options, and returns the client's Tracing. Returns undefined if tracing is off. */
 export declare function configureTracing({ tracing, tracerProvider }: TracingOptions): Tracing | undefined;
 export declare class Tracing {
     private readonly api;
     private readonly tracer;
     constructor(api: OpenTelemetry, tracer: Tracer);
-    /** Starts the span of one packet's publishing. The content must have been checked. */
+    /** Starts the span for publishing one packet. The caller must validate the content first. */
     send(repo: string, content: Content, options: PacketOptions): Send;
-    /** Returns a handler that runs each call of `handler` inside its span. */
+    /** Wraps `handler` so that each call runs inside a new span. */
     wrap<Input extends Packet | Packet[]>(handler: (input: Input) => unknown, config: WorkConfig): (input: Input) => unknown;
     private startProcess;
     private activeSpan;
 }
-/** The span of one packet's publishing. */
+/** The span that covers the publishing of one packet. */
 export declare class Send {
     private readonly span;
     readonly options: PacketOptions;

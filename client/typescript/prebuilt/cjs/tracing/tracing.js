@@ -13,7 +13,7 @@ const api_js_1 = require("./api.js");
 const traceparent_js_1 = require("./traceparent.js");
 const ID = "messaging.message.id";
 const SEQUENCE = "messaging.waystation.sequence";
-/** Returns undefined if tracing is off. */
+/** Checks the tracing options, and returns the client's Tracing. Returns undefined if tracing is off. */
 function configureTracing({ tracing, tracerProvider }) {
     if (tracing === undefined && tracerProvider === undefined)
         return undefined;
@@ -31,7 +31,7 @@ class Tracing {
         this.api = api;
         this.tracer = tracer;
     }
-    /** Starts the span of one packet's publishing. The content must have been checked. */
+    /** Starts the span for publishing one packet. The caller must validate the content first. */
     send(repo, content, options) {
         const attributes = { ...common("send", repo), ...ofPacket(options.id, options.kind, content) };
         const active = this.api.context.active();
@@ -44,7 +44,7 @@ class Tracing {
         const parent = this.activeSpan() === undefined ? (0, traceparent_js_1.contextOf)(this.api, origin) : active;
         return new Send(this.tracer.startSpan("send", { kind: api_js_1.CLIENT, attributes, links: linkTo(origin) }, parent), options);
     }
-    /** Returns a handler that runs each call of `handler` inside its span. */
+    /** Wraps `handler` so that each call runs inside a new span. */
     wrap(handler, config) {
         // Read the active span now, because handler calls later run in the context of an unrelated socket or timer.
         const ambient = this.activeSpan();
@@ -79,7 +79,7 @@ class Tracing {
     }
 }
 exports.Tracing = Tracing;
-/** The span of one packet's publishing. */
+/** The span that covers the publishing of one packet. */
 class Send {
     span;
     options;

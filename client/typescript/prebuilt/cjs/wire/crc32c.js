@@ -1,7 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.crc32c = crc32c;
-// CRC-32C (Castagnoli), sixteen bytes at a time. Row k of the table has the checksum of each byte followed by k zero bytes.
+// Computes CRC-32C (Castagnoli), sixteen bytes at a time. In row k of the table, entry b is the checksum of the byte b followed by k zero bytes.
 const table = new Int32Array(16 * 256);
 for (let byte = 0; byte < 256; byte++) {
     let crc = byte;

@@ -6,19 +6,19 @@ export type Priority = "normal" | "high" | "low";
 export type ContentEncoding = "identity" | "gzip" | "zstd";
 /** The optional fields of a packet. */
 export interface PacketOptions {
-    /** Deduplicates the packet within its repository, whichever process sends it: at most 256 bytes. */
+    /** An id of at most 256 bytes. A second packet with this id in the same repository is a duplicate, even if another process sends it. */
     id?: string | undefined;
-    /** The packet's type, for metrics and routing: at most 64 bytes. */
+    /** The packet's type, which is used for metrics and routing. It has at most 64 bytes. */
     kind?: string | undefined;
-    /** At most 64 pairs and 16 KiB. */
+    /** The packet's metadata. It may have at most 64 pairs, and 16 KiB in total. */
     metadata?: Readonly<Record<string, string>> | undefined;
-    /** Lets the packet overtake waiting packets of its repository that have a lower priority. */
+    /** Within a repository, a packet overtakes waiting packets that have a lower priority. */
     priority?: Priority | undefined;
     /** Declares that the content is already compressed. */
     contentEncoding?: ContentEncoding | undefined;
     /** The packet becomes a dead letter if it still waits this long after the cluster accepted it. */
     timeToLiveMs?: number | undefined;
-    /** Delays delivery by this time from acceptance. */
+    /** The packet is not delivered until this long after the cluster accepted it. */
     deliverAfterMs?: number | undefined;
     /** The sender's timestamp. The node only stores it. */
     createdAt?: Date | undefined;
@@ -26,18 +26,18 @@ export interface PacketOptions {
     traceparent?: string | undefined;
     /** The packet's estimated cost, which counts against a group's budget. */
     cost?: number | undefined;
-    /** Makes the packet a repository of its own, so that it waits for no other packet. */
+    /** If true, the packet gets a repository of its own, so that it waits for no other packet. */
     unordered?: boolean | undefined;
-    /** Makes the node derive the id from the content, its encoding, the kind and the metadata. */
+    /** If true, the node derives the id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean | undefined;
-    /** Sends a CRC-32C, so that the node detects damage on the way to it. Otherwise the node computes one when the packet arrives. */
+    /** If true, the client sends a CRC-32C, so that the node detects damage in transit. Otherwise the node computes the CRC when the packet arrives. */
     checksum?: boolean | undefined;
 }
 export declare const PACKET_OPTIONS: readonly (keyof PacketOptions)[];
 /** A packet as the node sends it. Absent fields have their zero values. */
 export interface WirePacket {
     repo: string;
-    /** A view of the answer's buffer, still compressed. */
+    /** The content, which has not been decompressed yet. It is a view of the answer's buffer, not a copy. */
     content: Uint8Array;
     metadata: Record<string, string>;
     id: string;
@@ -54,7 +54,7 @@ export interface WirePacket {
     unordered: boolean;
     depth: number;
 }
-/** Throws an InvalidArgumentError unless repo can name a repository. */
+/** Throws an InvalidArgumentError unless `repo` is a valid repository name. */
 export declare function checkRepo(repo: string, unordered?: boolean): void;
 export declare function checkContent(content: Content): void;
 /**

@@ -22,7 +22,7 @@ const MAX_REPO = 512;
 const UNORDERED_SUFFIX = 43;
 const MAX_DURATION_MS = 9e12; // the node counts nanoseconds in 63 bits
 const NO_BYTES = new Uint8Array();
-/** Throws an InvalidArgumentError unless repo can name a repository. */
+/** Throws an InvalidArgumentError unless `repo` is a valid repository name. */
 function checkRepo(repo, unordered = false) {
     if ((0, check_js_1.checkText)("repo", repo, unordered ? MAX_REPO - UNORDERED_SUFFIX : MAX_REPO) === "")
         throw (0, errors_js_1.invalid)("repo", "is empty");

@@ -9,12 +9,12 @@ export interface Receipt {
     sequence: number;
     /** Whether the packet was already stored, under the same id or by an earlier try of this client. `sequence` refers to the stored packet. */
     duplicate: boolean;
-    /** The stored packet with this id has other content. */
+    /** Whether a packet with the same id but different content was already stored. */
     contentDiffers: boolean;
-    /** The group, if any, in which the stored packet is a dead letter. `deadSequence` is the dead letter's sequence. */
+    /** If the stored packet is a dead letter, this names its group. `deadSequence` is then the dead letter's sequence. */
     deadGroup?: string;
     deadSequence?: number;
-    /** Why the stored packet was cancelled or removed, and how to send it anew. */
+    /** If the stored packet was cancelled or removed, this text says why, and explains how to send it again. */
     withdrawn?: string;
 }
 /** The partitions' leaders, as far as one node knows them. */
@@ -39,14 +39,14 @@ export interface Outgoing {
     /** The packet's fields, without a position. */
     readonly bytes: Uint8Array;
     readonly epoch: number;
-    /** 0 for a packet without a position. */
+    /** The packet's position, or 0 if the packet has no position. */
     readonly position: number;
 }
 /** The maximum number of bytes that the position and the field header add to an encoded packet. */
 export declare const MAX_OVERHEAD = 160;
 /** Encodes a frame. `producer` is the producer's name, encoded as the first field of a Position message. */
 export declare function writeFrame(writer: Writer, packets: readonly Outgoing[], producer: Uint8Array): Uint8Array;
-/** Decodes the answer to a frame of these packets. */
+/** Decodes the node's answer to a frame. `packets` are the packets that the frame contained. */
 export declare function readAnswer(body: Uint8Array, packets: readonly Outgoing[]): {
     results: (Receipt | Refusal)[];
     routes: Routes | undefined;

@@ -23,7 +23,7 @@ function writeFrame(writer, packets, producer) {
     }
     return writer.finish();
 }
-/** Decodes the answer to a frame of these packets. */
+/** Decodes the node's answer to a frame. `packets` are the packets that the frame contained. */
 function readAnswer(body, packets) {
     const results = [];
     let routes;

@@ -2,7 +2,7 @@ import { type WaystationError } from "../errors.js";
 export declare function decodeText(bytes: Uint8Array): string;
 export declare function malformed(what: string): WaystationError;
 /**
- * Reads one protobuf message. Call `next` for each field's number, and then one method for its value, or `skip`.
+ * Reads one protobuf message. For each field, call `next` to get its number. Then either read its value with one method, or call `skip`.
  * Malformed input throws an OutcomeUnknownError.
  */
 export declare class Reader {

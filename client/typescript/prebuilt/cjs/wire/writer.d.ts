@@ -6,7 +6,7 @@ export declare class Writer {
     constructor(capacity?: number);
     /** Writes a whole number from 0 to 2^53. */
     uint(field: number, value: number): this;
-    /** Writes an `optional` number, even 0. */
+    /** Writes a number for an `optional` field. Unlike `uint`, it also writes the value 0. */
     presentUint(field: number, value: number): this;
     bool(field: number, value: boolean | undefined): this;
     fixed32(field: number, value: number): this;
@@ -14,12 +14,12 @@ export declare class Writer {
     string(field: number, value: string): this;
     /** Writes a `map<string, string>`. */
     map(field: number, pairs: Readonly<Record<string, string>>): this;
-    /** Writes a Duration, or a Timestamp from 1970 on, given in whole milliseconds. */
+    /** Writes a Duration or a Timestamp. `ms` must be a whole number, and a Timestamp must not be earlier than 1970. */
     time(field: number, ms: number): this;
     /** Begins a nested message. `guess` is its estimated size; a good estimate avoids a copy. Pass the result and the same `guess` to `end`. */
     begin(field: number, guess?: number): number;
     end(start: number, guess?: number): this;
-    /** Writes the tag and the size of a field whose bytes follow. */
+    /** Writes a field's tag and size. The caller must append the field's bytes next. */
     header(field: number, size: number): this;
     /** Appends bytes that are already encoded. */
     raw(bytes: Uint8Array): this;

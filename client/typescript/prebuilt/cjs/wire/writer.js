@@ -15,7 +15,7 @@ class Writer {
     uint(field, value) {
         return value === 0 ? this : this.presentUint(field, value);
     }
-    /** Writes an `optional` number, even 0. */
+    /** Writes a number for an `optional` field. Unlike `uint`, it also writes the value 0. */
     presentUint(field, value) {
         this.reserve(13);
         this.varint(field << 3);
@@ -51,7 +51,7 @@ class Writer {
         }
         return this;
     }
-    /** Writes a Duration, or a Timestamp from 1970 on, given in whole milliseconds. */
+    /** Writes a Duration or a Timestamp. `ms` must be a whole number, and a Timestamp must not be earlier than 1970. */
     time(field, ms) {
         if (ms === 0)
             return this;
@@ -75,7 +75,7 @@ class Writer {
         this.length += size;
         return this;
     }
-    /** Writes the tag and the size of a field whose bytes follow. */
+    /** Writes a field's tag and size. The caller must append the field's bytes next. */
     header(field, size) {
         this.reserve(10);
         this.varint((field << 3) | 2);

@@ -20,7 +20,7 @@ export declare class Breaker {
     generation: number;
     private state;
     private openUntil;
-    /** Consecutive failures while closed, and successes while half-open. */
+    /** While the breaker is closed, this counts consecutive failures. While it is half-open, this counts successes. */
     private streak;
     private trialsStarted;
     constructor(options: Required<BreakerOptions>, changed: (state: BreakerState, error: unknown) => void);

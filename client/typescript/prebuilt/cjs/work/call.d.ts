@@ -1,5 +1,5 @@
 import type { Delivery } from "./delivery.js";
-/** One call of a handler: a packet, or consecutive packets of one repository. */
+/** One call of a handler. It covers one packet, or consecutive packets of one repository. */
 export declare class Call {
     readonly packets: [Delivery, ...Delivery[]];
     readonly startedAt: number;

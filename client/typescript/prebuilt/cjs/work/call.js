@@ -1,7 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Call = void 0;
-/** One call of a handler: a packet, or consecutive packets of one repository. */
+/** One call of a handler. It covers one packet, or consecutive packets of one repository. */
 class Call {
     packets;
     startedAt;

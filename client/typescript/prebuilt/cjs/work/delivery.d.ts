@@ -19,7 +19,7 @@ export declare class Delivery implements BatchPacket, Limited {
     /** When the lease expires, according to the node's clock. */
     leaseExpiresAt: number;
     redelivered: boolean;
-    /** The packet uses no credit. */
+    /** Whether this is an extra packet of a large lease. Such a packet uses no credit. */
     extra: boolean;
     finished: boolean;
     result: unknown;
@@ -50,6 +50,6 @@ export declare class Delivery implements BatchPacket, Limited {
     prepare(): Promise<void> | undefined;
     /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
     discardReply(): void;
-    /** Returns a promise if live output is still being sent. */
+    /** If live output is still being sent, returns a promise that resolves when the output is stored or dropped. */
     flushOutput(): Promise<void> | undefined;
 }

@@ -11,7 +11,7 @@ export type Runner = (call: Call) => unknown;
 export interface DispatcherHost {
     /** Reports whether another handler may start now, without first yielding to the event loop. */
     hasTime(now: number): boolean;
-    /** Schedules the worker to send its pending messages. */
+    /** Asks the worker to send its pending messages soon. */
     wake(): void;
 }
 /** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
@@ -31,7 +31,7 @@ export declare class Dispatcher {
     unconfirmedReturns: number;
     /**
      * The lane whose suspect packet is next. That packet may have killed its earlier workers, so it starts
-     * only when nothing else waits here. Otherwise harmless packets would become dead letters with it.
+     * only when no other packet waits in this worker. Otherwise repeated crashes would turn harmless packets into dead letters too.
      */
     isolated: Lane | undefined;
     private isolatedAt;
@@ -55,7 +55,7 @@ export declare class Dispatcher {
     /** Decides a call's outcome. `value` is the error if the call has failed. */
     private end;
     private finish;
-    /** Reports whether a call failed because the worker stops or lost the lease. Its packet is then not charged. */
+    /** Reports whether a call failed because the worker is stopping or has lost the lease. The attempt then does not count. */
     private isInterrupted;
     private onHold;
     /** Abandons the calls that have reached the time limit. */

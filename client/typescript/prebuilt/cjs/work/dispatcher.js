@@ -30,7 +30,7 @@ class Dispatcher {
     unconfirmedReturns = 0;
     /**
      * The lane whose suspect packet is next. That packet may have killed its earlier workers, so it starts
-     * only when nothing else waits here. Otherwise harmless packets would become dead letters with it.
+     * only when no other packet waits in this worker. Otherwise repeated crashes would turn harmless packets into dead letters too.
      */
     isolated;
     isolatedAt = 0;
@@ -221,7 +221,7 @@ class Dispatcher {
         this.host.wake();
         this.pump(now);
     }
-    /** Reports whether a call failed because the worker stops or lost the lease. Its packet is then not charged. */
+    /** Reports whether a call failed because the worker is stopping or has lost the lease. The attempt then does not count. */
     isInterrupted(call, error) {
         if (call.reason instanceof outcomes_js_1.LeaseLost)
             return true;

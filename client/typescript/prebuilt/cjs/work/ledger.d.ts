@@ -16,16 +16,16 @@ export declare class Lane implements LeaseRef {
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements: Settlement[];
     resendAt: number;
-    /** A packet of the grant failed. */
+    /** Whether a packet of the grant has failed. */
     failed: boolean;
-    /** The lease expired or was revoked. */
+    /** Whether the lease has expired or was revoked. */
     lost: boolean;
-    /** The lease was lost on an earlier stream, so the node may redeliver the grant. */
+    /** True if the lease was lost on an earlier stream. The node may then redeliver the grant. */
     mayRegain: boolean;
     /** The token of a grant whose packets must not start because of a group hold. */
     heldToken: number;
     leaseMs: number;
-    /** No packet starts after this time, until a renewal is confirmed. */
+    /** After this time, packets may not start until the node confirms a renewal. */
     validUntil: number;
     /** The lease counts as lost once the event loop has run for this long without a confirmed renewal. */
     patienceMs: number;
@@ -66,7 +66,7 @@ export declare class Ledger {
     readonly unsent: Set<Lane>;
     /** The number of settlements that the node has not answered. */
     unanswered: number;
-    /** For each repository, the newest grant that has ended on this stream. Its late deliveries must not run. */
+    /** Maps each repository to the token of its newest grant that has ended on this stream. Late deliveries of that grant must not run. */
     private readonly endedGrants;
     /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
     constructor(onExpired?: ((repo: string, reason: LeaseLost) => void) | undefined);
@@ -90,7 +90,7 @@ export declare class Ledger {
     /** Drops the queued packets of a lane, and aborts its handler. */
     lose(lane: Lane, reason: Error): void;
     private abort;
-    /** Forgets a grant whose packets return to the node. */
+    /** Forgets a grant, because the node is taking its packets back. */
     giveBack(lane: Lane): void;
     /** Schedules all unanswered settlements and all renewals for sending on the new stream. */
     onReconnect(): void;

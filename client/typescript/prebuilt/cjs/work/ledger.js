@@ -16,16 +16,16 @@ class Lane {
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements = [];
     resendAt = 0;
-    /** A packet of the grant failed. */
+    /** Whether a packet of the grant has failed. */
     failed = false;
-    /** The lease expired or was revoked. */
+    /** Whether the lease has expired or was revoked. */
     lost = false;
-    /** The lease was lost on an earlier stream, so the node may redeliver the grant. */
+    /** True if the lease was lost on an earlier stream. The node may then redeliver the grant. */
     mayRegain = false;
     /** The token of a grant whose packets must not start because of a group hold. */
     heldToken = 0;
     leaseMs = 0;
-    /** No packet starts after this time, until a renewal is confirmed. */
+    /** After this time, packets may not start until the node confirms a renewal. */
     validUntil = 0;
     /** The lease counts as lost once the event loop has run for this long without a confirmed renewal. */
     patienceMs = 0;
@@ -89,7 +89,7 @@ class Ledger {
     unsent = new Set();
     /** The number of settlements that the node has not answered. */
     unanswered = 0;
-    /** For each repository, the newest grant that has ended on this stream. Its late deliveries must not run. */
+    /** Maps each repository to the token of its newest grant that has ended on this stream. Late deliveries of that grant must not run. */
     endedGrants = new Map();
     /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
     constructor(onExpired) {
@@ -244,7 +244,7 @@ class Ledger {
             this.onExpired?.(lane.repo, reason);
         lane.call?.abort(reason);
     }
-    /** Forgets a grant whose packets return to the node. */
+    /** Forgets a grant, because the node is taking its packets back. */
     giveBack(lane) {
         this.endGrant(lane);
         this.dropIfUnused(lane);

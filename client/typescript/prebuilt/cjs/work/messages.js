@@ -127,7 +127,7 @@ function readRenewResult(reader) {
 }
 const HEADER_BYTES = 5;
 const MAX_FRAME_BYTES = 32 << 20;
-/** Splits a stream's body into frames: a byte of type, four bytes of big-endian length, and the payload. */
+/** Splits a stream's body into frames. Each frame has a one-byte type, a four-byte big-endian length, and the payload. */
 class FrameSplitter {
     onFrame;
     header = new Uint8Array(HEADER_BYTES);

@@ -4,11 +4,11 @@ import type { Connection } from "../net/connection.js";
 import type { BreakerOptions } from "./breaker.js";
 /** The options of `work`, `workBatch` and `workAcross`. Durations are in milliseconds. */
 export interface WorkOptions {
-    /** How many handler calls run at once, each for another repository. The default is 1. */
+    /** How many handler calls run at once. Concurrent calls always handle different repositories. The default is 1. */
     concurrency?: number;
     /** When this signal aborts, the worker drains and stops. */
     signal?: AbortSignal;
-    /** Whether SIGTERM and SIGINT drain the worker. The default is true. Set false inside a host such as an editor. */
+    /** Whether SIGTERM and SIGINT drain the worker. The default is true. Set it to false if the worker runs inside another program, such as an editor. */
     handleSignals?: boolean;
     /** How long running handlers may continue in a drain. The default is 25,000. */
     drainTimeoutMs?: number;
@@ -16,33 +16,33 @@ export interface WorkOptions {
     exitWhenEmptyMs?: number;
     /** The hard limit for one handler call. The default is one hour. */
     timeLimitMs?: number;
-    /** How soon another worker takes over after a crash: 1 s to 12 h. The default is the group's setting. */
+    /** The length of a lease, from 1 s to 12 h. After a crash, another worker takes over within this time. The default is the group's setting. */
     leaseMs?: number;
-    /** The most packets that the worker holds, running or waiting. Default: 4 × concurrency, or two batches per call, and more if round trips are long. */
+    /** How many running and waiting packets the worker may hold. Default: 4 × concurrency, or two batches per call. Long round trips raise the default. */
     credit?: number;
     /** How many packets of one repository arrive under one lease. With `workBatch` the default is 32. */
     maxBatch?: number;
-    /** Fails with NOT_FOUND if the group does not exist, instead of creating it. */
+    /** If true, the worker fails with NOT_FOUND if the group does not exist. By default, the worker creates the group. */
     existingGroup?: boolean;
     /** Checks each content against its CRC-32C, to detect damage between the node and the worker. The default is true. */
     verifyChecksums?: boolean;
     /** Runs before the worker requests its first packet. Its signal aborts if the worker is stopped meanwhile. */
     warmUp?: (signal: AbortSignal) => unknown;
-    /** Starts with one packet at a time, and doubles that number as packets succeed. */
+    /** If true, the worker starts with one packet at a time, and doubles that number as packets succeed. */
     slowStart?: boolean;
     /** Turns on the circuit breaker; `true` selects its defaults. */
     breaker?: BreakerOptions | boolean;
     /** The worker's label in listings. Several workers may share it. Default: HOST-PID-RANDOM. */
     name?: string;
-    /** The version of the worker's program, for listings and dead letters. */
+    /** The version of the worker's program. It is shown in listings and dead letters. */
     version?: string;
-    /** Describes the worker in listings: at most 16 pairs. */
+    /** Up to 16 key-value pairs that describe the worker in listings. */
     metadata?: Record<string, string>;
     /** The worker's share of packets, relative to the group's other workers. The default is 1. */
     weight?: number;
-    /** The variant of the group that the worker belongs to, such as a canary. */
+    /** The variant, such as a canary, to which this worker belongs within its group. */
     variant?: string;
-    /** Is called with the node's final answer to each settlement of a handled packet. */
+    /** Called when the node gives its final answer to the settlement of a handled packet. */
     onSettled?: (settled: Settled) => void;
     /** Receives unexpected errors of the handler, lost connections and the like. The default writes to `console.warn`. */
     onWarning?: (message: string, error: unknown) => void;
@@ -61,12 +61,12 @@ export interface Settled {
     leaseToken: number;
     /** The outcome that the worker reported. */
     outcome: "done" | "retry" | "dead";
-    /** The settlement made the packet a dead letter. */
+    /** Whether the packet became a dead letter because of this settlement. */
     dead: boolean;
     /** Set if the node refused the settlement, as it does after a lost lease. */
     error: WaystationError | undefined;
 }
-/** The options, checked and with their defaults. */
+/** A worker's options after they were validated and the defaults were filled in. */
 export interface WorkConfig extends Omit<WorkOptions, "breaker"> {
     group: string;
     /** The id by which the node knows this worker's leases. */

@@ -1,53 +1,53 @@
-/** Reports whether `error` is a `Dead` of any copy of this package. */
+/** Reports whether `error` is a `Dead` error, even if another copy of this package created it. */
 export declare function isDead(error: unknown): error is Dead;
-/** Reports whether `error` is a `Retry` or a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `Retry` or `HoldGroup` error, even if another copy of this package created it. */
 export declare function isRetry(error: unknown): error is Retry;
-/** Reports whether `error` is a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `HoldGroup` error, even if another copy of this package created it. */
 export declare function isHold(error: unknown): error is HoldGroup;
 /** A copy of the global type ErrorOptions, which is missing in programs whose target is older than ES2022. */
 interface ErrorOptions {
     cause?: unknown;
 }
 export interface RetryOptions extends ErrorOptions {
-    /** The shortest delay, capped at a day. The group's back-off applies if it is longer. */
+    /** The minimum delay before the next attempt. It is capped at one day. If the group's back-off is longer, the back-off applies. */
     afterMs?: number;
-    /** The attempt does not count, because the packet is not at fault. */
+    /** If true, the attempt does not count. Use this when the packet is not at fault. */
     uncharged?: boolean;
     /** The text of the failure, as a dead letter shows it. */
     message?: string;
 }
-/** Thrown by a handler: the packet is delivered again later. */
+/** A handler throws this error to have its packet delivered again later. */
 export declare class Retry extends Error {
     readonly name: string;
     readonly afterMs: number;
     readonly uncharged: boolean;
     constructor(options?: RetryOptions | string);
 }
-/** Thrown by a handler: no worker of the group gets a packet for `afterMs`. The attempt is not charged. */
+/** A handler throws this error to pause deliveries to the whole group for `afterMs`. The attempt does not count. */
 export declare class HoldGroup extends Retry {
     readonly name = "HoldGroup";
     constructor(options?: Omit<RetryOptions, "uncharged">);
 }
-/** Thrown by a handler: the packet becomes a dead letter at once, even if it has attempts left. */
+/** A handler throws this error to turn its packet into a dead letter at once, even if the packet has attempts left. */
 export declare class Dead extends Error {
     readonly name = "Dead";
     constructor(message?: string, options?: ErrorOptions);
 }
-/** The reason of `packet.signal` when the lease has ended. Another worker may have the packet already. */
+/** `packet.signal` aborts with this error when the lease has ended. Another worker may have the packet already. */
 export declare class LeaseLost extends Error {
     readonly why: string;
     readonly revoked: boolean;
     readonly name = "LeaseLost";
-    /** @param revoked A cancel, seek, purge or a newer packet has ended the lease. The attempt does not count. */
+    /** @param revoked True if the lease was ended by a cancellation, a seek, a purge or a newer packet. The attempt then does not count. */
     constructor(why: string, revoked?: boolean);
 }
-/** The reason of `packet.signal` when the handler has run for `timeLimitMs`. The attempt has failed. */
+/** `packet.signal` aborts with this error when the handler has run for `timeLimitMs`. The attempt has failed. */
 export declare class TimeLimitExceeded extends Error {
     readonly limitMs: number;
     readonly name = "TimeLimitExceeded";
     constructor(limitMs: number);
 }
-/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
+/** `packet.signal` aborts with this error when the drain timeout has passed. The packet is released, and the attempt does not count. */
 export declare class DrainTimedOut extends Error {
     readonly name = "DrainTimedOut";
     constructor();

@@ -14,20 +14,20 @@ const MARK = Symbol.for("waystation.outcome");
 function markOf(value) {
     return typeof value === "object" && value !== null ? value[MARK] : undefined;
 }
-/** Reports whether `error` is a `Dead` of any copy of this package. */
+/** Reports whether `error` is a `Dead` error, even if another copy of this package created it. */
 function isDead(error) {
     return markOf(error) === "Dead";
 }
-/** Reports whether `error` is a `Retry` or a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `Retry` or `HoldGroup` error, even if another copy of this package created it. */
 function isRetry(error) {
     return markOf(error) === "Retry" || isHold(error);
 }
-/** Reports whether `error` is a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `HoldGroup` error, even if another copy of this package created it. */
 function isHold(error) {
     return markOf(error) === "HoldGroup";
 }
 const RETRY_OPTIONS = new Set(["afterMs", "uncharged", "message", "cause"]);
-/** Thrown by a handler: the packet is delivered again later. */
+/** A handler throws this error to have its packet delivered again later. */
 class Retry extends Error {
     name = "Retry";
     afterMs;
@@ -42,7 +42,7 @@ class Retry extends Error {
     }
 }
 exports.Retry = Retry;
-/** Thrown by a handler: no worker of the group gets a packet for `afterMs`. The attempt is not charged. */
+/** A handler throws this error to pause deliveries to the whole group for `afterMs`. The attempt does not count. */
 class HoldGroup extends Retry {
     name = "HoldGroup";
     constructor(options = {}) {
@@ -52,7 +52,7 @@ class HoldGroup extends Retry {
     }
 }
 exports.HoldGroup = HoldGroup;
-/** Thrown by a handler: the packet becomes a dead letter at once, even if it has attempts left. */
+/** A handler throws this error to turn its packet into a dead letter at once, even if the packet has attempts left. */
 class Dead extends Error {
     name = "Dead";
     constructor(message = "rejected by the worker", options) {
@@ -61,12 +61,12 @@ class Dead extends Error {
     }
 }
 exports.Dead = Dead;
-/** The reason of `packet.signal` when the lease has ended. Another worker may have the packet already. */
+/** `packet.signal` aborts with this error when the lease has ended. Another worker may have the packet already. */
 class LeaseLost extends Error {
     why;
     revoked;
     name = "LeaseLost";
-    /** @param revoked A cancel, seek, purge or a newer packet has ended the lease. The attempt does not count. */
+    /** @param revoked True if the lease was ended by a cancellation, a seek, a purge or a newer packet. The attempt then does not count. */
     constructor(why, revoked = false) {
         super(`the lease is ${revoked ? "revoked" : "lost"}: ${why}`);
         this.why = why;
@@ -78,7 +78,7 @@ class LeaseLost extends Error {
     }
 }
 exports.LeaseLost = LeaseLost;
-/** The reason of `packet.signal` when the handler has run for `timeLimitMs`. The attempt has failed. */
+/** `packet.signal` aborts with this error when the handler has run for `timeLimitMs`. The attempt has failed. */
 class TimeLimitExceeded extends Error {
     limitMs;
     name = "TimeLimitExceeded";
@@ -88,7 +88,7 @@ class TimeLimitExceeded extends Error {
     }
 }
 exports.TimeLimitExceeded = TimeLimitExceeded;
-/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
+/** `packet.signal` aborts with this error when the drain timeout has passed. The packet is released, and the attempt does not count. */
 class DrainTimedOut extends Error {
     name = "DrainTimedOut";
     constructor() {

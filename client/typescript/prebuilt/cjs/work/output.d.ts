@@ -1,7 +1,7 @@
 import { type Content } from "../wire/packet.js";
 import type { WorkContext } from "./options.js";
 import type { CallState, Output, PacketData } from "./packet.js";
-/** Sends one attempt's live output, with one write in flight. The node's limit on the output also bounds the buffer. */
+/** Sends one attempt's live output, one request at a time. The buffer is bounded because the node limits the size of the output. */
 export declare class OutputWriter implements Output {
     private readonly context;
     private readonly packet;
@@ -13,7 +13,7 @@ export declare class OutputWriter implements Output {
     private readonly givenUp;
     constructor(context: WorkContext, packet: PacketData, call: () => CallState);
     write(data: Content): void;
-    /** Returns a promise that resolves once all output is stored or dropped, or undefined if no output is pending. */
+    /** If output is pending, returns a promise that resolves once all of it is stored or dropped. Otherwise returns undefined. */
     flush(): Promise<void> | undefined;
     private sendAll;
     /** Sends output, and retries after temporary failures. Retries are safe because the node ignores duplicate bytes. */

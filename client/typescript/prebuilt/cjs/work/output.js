@@ -11,7 +11,7 @@ const MAX_BYTES = (1 << 20) + 1;
 const MAX_WRITE = 256 << 10;
 /** How long a settlement waits for the packet's output to be sent. This is longer than a leader election. */
 const FLUSH_MS = 10_000;
-/** Sends one attempt's live output, with one write in flight. The node's limit on the output also bounds the buffer. */
+/** Sends one attempt's live output, one request at a time. The buffer is bounded because the node limits the size of the output. */
 class OutputWriter {
     context;
     packet;
@@ -38,7 +38,7 @@ class OutputWriter {
         this.written += bytes.length;
         this.sending ??= this.sendAll(call);
     }
-    /** Returns a promise that resolves once all output is stored or dropped, or undefined if no output is pending. */
+    /** If output is pending, returns a promise that resolves once all of it is stored or dropped. Otherwise returns undefined. */
     flush() {
         if (this.sending === undefined)
             return undefined;

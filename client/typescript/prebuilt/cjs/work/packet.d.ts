@@ -8,7 +8,7 @@ export interface PacketData {
     readonly content: Uint8Array;
     /** The packet's number within its repository, from 1. A redrive may change it. */
     readonly sequence: number;
-    /** Identifies the packet through all attempts and redrives, such as `acme/api#1`. */
+    /** An identifier, such as `acme/api#1`, that stays the same across all attempts and redrives. */
     readonly key: string;
     /** The number of this attempt, starting at 1. */
     readonly attempt: number;
@@ -28,12 +28,12 @@ export interface PacketData {
     readonly cost: number;
     /** The number of `next` calls in the chain that led to this packet. */
     readonly depth: number;
-    /** How many packets this one replaces, and the metadata of the oldest of them. */
+    /** How many packets this packet replaces. `supersededMetadata` is the metadata of the oldest replaced packet. */
     readonly superseded: number;
     readonly supersededMetadata: Readonly<Record<string, string>>;
-    /** The sequence of the dead letter that the packet was redriven from, or 0. */
+    /** If the packet was redriven, this is the sequence of its dead letter. Otherwise it is 0. */
     readonly redriveOf: number;
-    /** Every earlier attempt ended without a settlement, so the packet may have crashed its workers. */
+    /** True if every earlier attempt ended without a settlement. The packet may then have crashed its workers. */
     readonly suspect: boolean;
 }
 /** The options of `Packet.next`. They exclude `unordered`, because the new packet stays in the same repository. */
@@ -64,9 +64,9 @@ export interface BatchPacket extends Packet {
 export type Handler = (packet: Packet) => unknown;
 /** Handles consecutive packets of one repository. If the handler returns normally, all packets are done. The return value is ignored. */
 export type BatchHandler = (packets: BatchPacket[]) => unknown;
-/** Gets packets of different repositories. It returns nothing, or an array with a result or an `Error` for each packet. */
+/** Handles packets of different repositories. It returns either nothing, or an array that has a result or an `Error` for each packet. */
 export type AcrossHandler = (packets: Packet[]) => unknown;
-/** A handler's method that the worker calls before its warm-up. */
+/** The key of an optional method of a handler. The worker calls that method before the warm-up. */
 export declare const OPEN: unique symbol;
 export interface Openable {
     [OPEN]?: (concurrency: number) => {
@@ -74,12 +74,12 @@ export interface Openable {
         close: () => Promise<void>;
     };
 }
-/** The key of a packet's method that restarts the time limit after a given delay. */
+/** The key of an optional method of a packet. That method restarts the time limit after a given delay. */
 export declare const RESTART_LIMIT: unique symbol;
 export interface Limited {
     [RESTART_LIMIT]?(delayMs: number): void;
 }
-/** A packet's property, which a client with tracing sets before each handler call. */
+/** The key of a packet's tracing data. If tracing is on, the client sets that data before each handler call. */
 export declare const TRACE: unique symbol;
 export interface Traced {
     /** `span` is the traceparent of the handler call. `next` is the default traceparent for packets from `Packet.next`. */

@@ -10,14 +10,14 @@ import type { WorkConfig } from "./options.js";
 export declare class ReadAhead {
     private readonly config;
     private readonly ledger;
-    /** Leases were returned, and no handler has finished since. */
+    /** True if leases were returned to the node, and no handler has finished since then. */
     stalled: boolean;
     /** Whether the latest packet was suspect. If so, more suspect packets from the same crash may follow. */
     afterSuspect: boolean;
     readonly distance: LeaderDistance;
     /** The moving average of the handler's time; undefined until a handler has returned. */
     private msPerPacket;
-    /** The packet limit during a slow start. It doubles whenever the number of new successes reaches the limit. */
+    /** The packet limit during a slow start. A limit of N doubles once N more packets have succeeded. */
     private ramp;
     private rampSuccesses;
     /** The packets that were held when the slow start began. They do not count against its limit. */
@@ -27,11 +27,11 @@ export declare class ReadAhead {
     /** How many handler calls may run at once. */
     get handlerLimit(): number;
     record(msPerPacket: number, suspect: boolean, succeeded: boolean): void;
-    /** Returns the credit: the packets of the running lanes, one call for each free handler, and the read-ahead. */
+    /** Returns the credit. It is the sum of the running lanes' packets, one call's packets for each free handler, and the read-ahead. */
     credit(isolated: Lane | undefined): number;
 }
 /**
- * Estimates how long a delivery was in transit, from its grant time by the node's clock. The offset
+ * Estimates how long a delivery was in transit. The grant time comes from the node's clock, so it needs an offset. The offset
  * between the two clocks starts at 0, and each renewal sets it to a lower bound. A lower bound is safe,
  * because an offset that is too small only causes an unnecessary renewal.
  */

@@ -12,14 +12,14 @@ const READ_AHEAD_MS = 500;
 class ReadAhead {
     config;
     ledger;
-    /** Leases were returned, and no handler has finished since. */
+    /** True if leases were returned to the node, and no handler has finished since then. */
     stalled = false;
     /** Whether the latest packet was suspect. If so, more suspect packets from the same crash may follow. */
     afterSuspect = false;
     distance = new distance_js_1.LeaderDistance();
     /** The moving average of the handler's time; undefined until a handler has returned. */
     msPerPacket;
-    /** The packet limit during a slow start. It doubles whenever the number of new successes reaches the limit. */
+    /** The packet limit during a slow start. A limit of N doubles once N more packets have succeeded. */
     ramp = Infinity;
     rampSuccesses = 0;
     /** The packets that were held when the slow start began. They do not count against its limit. */
@@ -50,7 +50,7 @@ class ReadAhead {
         this.ramp = 2 * this.ramp < this.config.credit ? 2 * this.ramp : Infinity;
         this.rampSuccesses = 0;
     }
-    /** Returns the credit: the packets of the running lanes, one call for each free handler, and the read-ahead. */
+    /** Returns the credit. It is the sum of the running lanes' packets, one call's packets for each free handler, and the read-ahead. */
     credit(isolated) {
         let free = this.handlerLimit;
         let ahead = 0;
@@ -85,7 +85,7 @@ function creditUsed(deliveries) {
     return first < 0 ? 0 : deliveries.length - first;
 }
 /**
- * Estimates how long a delivery was in transit, from its grant time by the node's clock. The offset
+ * Estimates how long a delivery was in transit. The grant time comes from the node's clock, so it needs an offset. The offset
  * between the two clocks starts at 0, and each renewal sets it to a lower bound. A lower bound is safe,
  * because an offset that is too small only causes an unnecessary renewal.
  */

@@ -1,6 +1,6 @@
 import type { Connection } from "../net/connection.js";
 export interface StreamListener {
-    /** A node has answered on an earlier stream. */
+    /** Whether a node has answered on an earlier stream. */
     readonly everServed: boolean;
     onResponse(payload: Uint8Array): void;
     /** Called when the stream becomes idle or ends. */

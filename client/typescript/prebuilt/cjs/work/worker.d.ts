@@ -7,7 +7,7 @@ import type { WorkContext } from "./options.js";
  * in flight; so requests grow with the load. No packet has a timer: one tick checks all deadlines.
  *
  * Timeouts for the node are counted in ticks, not read from the clock. After a handler has
- * blocked the event loop, timers fire before the socket is read, and the clock would show a silent node.
+ * blocked the event loop, timers fire before the socket is read. By the clock, a healthy node would then seem silent.
  */
 export declare class Worker implements DispatcherHost {
     private readonly context;
@@ -34,7 +34,7 @@ export declare class Worker implements DispatcherHost {
     /** The condition that `run` is waiting for. */
     private waiter;
     constructor(context: WorkContext, runner: Runner);
-    /** Aborts when the drain begins. */
+    /** A signal that aborts when the drain begins. */
     get draining(): AbortSignal;
     /** Works until the drain is complete, or the node refuses the worker permanently. */
     run(): Promise<void>;

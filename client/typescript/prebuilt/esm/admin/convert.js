@@ -1,4 +1,4 @@
-// Turns the calls of generated.ts into JSON requests, and their answers into JavaScript's values.
+// Converts the calls of generated.ts into JSON requests, and converts the answers into JavaScript values.
 import { checkText, typeName } from "../check.js";
 import { invalid } from "../errors.js";
 import { fromBase64, toBase64 } from "../wire/bytes.js";

@@ -30,7 +30,7 @@ export class Connection {
         this.nodes = new Nodes(this.addresses, (address, signal) => this.probe(address, signal));
         this.transport = platform.transport(settings.certificates);
     }
-    /** Aborts with a ClosedError when the client is closed. */
+    /** A signal that aborts with a ClosedError when the client is closed. */
     get closed() {
         return this.closing.signal;
     }
@@ -41,7 +41,7 @@ export class Connection {
     get address() {
         return this.nodes.pick(this.current % this.addresses.length);
     }
-    /** Moves on to the next node, unless another request has done so already. */
+    /** Records that an address has failed, and switches to the next node unless another request has already switched. */
     failed(address) {
         if (address === this.address)
             this.current = (this.addresses.indexOf(address) + 1) % this.addresses.length;
@@ -54,7 +54,7 @@ export class Connection {
             return status === PROBE.accept ? "unready" : "serving";
         }
         catch (error) {
-            // An HTTP refusal still counts as serving, because a proxy may block only the probe's route.
+            // The node counts as serving even after an HTTP error status, because a proxy may block only the probe's route.
             return error instanceof WaystationError && error.cause === undefined && !["UNKNOWN", "CLOSED"].includes(error.code) ? "serving" : "down";
         }
     }
@@ -66,7 +66,7 @@ export class Connection {
         if (this.addresses.push(address) > given + MAX_ADDRESSES)
             this.addresses.splice(given, 1);
     }
-    /** Returns the full form of an address that the node at `from` has advertised, or undefined if this client cannot use the address. */
+    /** Adds the scheme to an address that the node at `from` has advertised. Returns undefined if this client cannot use the address. */
     advertised(host, from) {
         try {
             const address = this.settings.origin(`${new URL(from).protocol}//${host}`);
@@ -77,7 +77,7 @@ export class Connection {
             return undefined; // the address is invalid, or using it would send the key without TLS
         }
     }
-    /** Adds the cluster's other nodes in the background, unless that was done recently. */
+    /** Finds the cluster's other nodes in the background, and adds their addresses. It does nothing if it ran recently. */
     discover() {
         if (performance.now() < this.discoverAt)
             return;
@@ -228,7 +228,7 @@ export class Connection {
     json(request, options = {}) {
         const { signal = request.signal, repeatable = request.method === "GET" } = options;
         return this.retry({ ...options, signal, repeatable }, (address, leftMs) => {
-            // A request that cannot be retried at another node waits for the whole remaining time.
+            // If the request cannot be retried at another node, wait for this node until the call's timeout.
             const silenceMs = request.silenceMs ?? Math.min(leftMs, repeatable ? SILENCE_MS : Infinity);
             return this.jsonAt(address, { ...request, signal, silenceMs });
         });

@@ -1,4 +1,4 @@
-// Pulses show a node that a silent worker is busy, and not frozen. A separate thread sends the pulses of all streams.
+// Sends pulses, which tell a node that a silent worker is busy and not frozen. A separate thread sends the pulses of all streams.
 // The thread keeps running while the event loop is blocked, but stops when the whole process is suspended.
 import { Worker } from "node:worker_threads";
 /** The thread's source code. It is a string, so that bundlers neither drop nor rewrite it. */

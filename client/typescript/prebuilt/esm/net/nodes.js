@@ -2,14 +2,14 @@
 //
 // Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
 // without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second,
-// while another node, the witness, does answer. Without a witness, the fault may be in the client's own network.
+// while another node does answer. That other node is the witness. Without a witness, the client's own network may be at fault.
 //
 // There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
 // for the Go client.
 import { unref } from "../timing.js";
 /** A node's silence is measured by counting ticks, so that a blocked event loop is not mistaken for a silent node. */
 const TICK_MS = 200;
-/** The longest time between two probes of a node that is in use. The next constant applies to a failed node. */
+/** The longest time between two probes of a node that is in use. For a failed node, MAX_RETRY_INTERVAL_MS applies instead. */
 const CHECK_INTERVAL_MS = 2000;
 const MAX_RETRY_INTERVAL_MS = 5000;
 /** How long to wait for other nodes after the first answer. Slower nodes are far or down. */
@@ -18,7 +18,7 @@ const GRACE_MS = 25;
 const MAX_MEASURING_MS = 1000;
 /** How long a failed node is avoided. /readyz needs this long to report that a node is cut off from its cluster. */
 const AVOID_MS = 5000;
-/** The number of probes that measure a node. A node that seems far gets CERTAIN_SAMPLES, because the machine may only be busy. */
+/** How many probes measure a node's round trip. A node that seems far gets CERTAIN_SAMPLES probes, because it may only be busy. */
 const FIRST_SAMPLES = 3;
 const CERTAIN_SAMPLES = 10;
 const ASSUMED_ROUND_TRIP_MS = 250;
@@ -26,7 +26,7 @@ const MARGIN_MS = 5;
 /** The state of the node at one address. */
 export class Node {
     address;
-    /** Requests set `sent` and `heard` when they send or receive data. Each tick resets both flags. */
+    /** A request sets `sent` when it sends data, and sets `heard` when it receives data. Each tick resets both flags. */
     sent = false;
     heard = false;
     /** One abort function for each open request. The functions are called when the node stops answering. */
@@ -85,7 +85,7 @@ export class Node {
         [this.state, this.probedAt] = [state, now];
     }
 }
-/** The nodes at a connection's addresses. */
+/** Tracks the state of each node whose address the connection knows. */
 export class Nodes {
     addresses;
     ask;
@@ -105,7 +105,7 @@ export class Nodes {
             this.known.set(address, (node = new Node(address)));
         return node;
     }
-    /** Returns the address of the first near, healthy node, starting at index `from`. If there is none, it prefers any node that answers. */
+    /** Returns the address of the first near, healthy node. The search starts at index `from`. If no node qualifies, it prefers a node that answers. */
     pick(from) {
         if (this.addresses.length === 1)
             return this.addresses[0];
@@ -118,7 +118,7 @@ export class Nodes {
     avoid(address) {
         this.at(address).avoidUntil = performance.now() + AVOID_MS;
     }
-    /** Returns a promise that resolves when `pick` has enough measurements, or undefined if no wait is needed. */
+    /** If `pick` still needs measurements, returns a promise that resolves when they are complete. Otherwise returns undefined. */
     measure() {
         if (this.measured || this.addresses.length === 1)
             return undefined;

@@ -52,7 +52,7 @@ export class Settings {
         const port = scheme === undefined && !/:\d+$/.test(host) ? ":7401" : "";
         return new URL(`${secure ? "https" : "http"}://${host}${port}`).origin;
     }
-    /** Returns the headers of every request, in a new object. */
+    /** Returns a new object with the headers that every request must carry. */
     headers() {
         if (this.keyFile && performance.now() - this.keyReadAt > KEY_FILE_TTL_MS) {
             this.keyReadAt = performance.now();

@@ -6,7 +6,7 @@ export class UnsentError extends WaystationError {
     name = "UnsentError";
     /**
      * @param failures The failed packets, sorted by index.
-     * @param taken How many packets were read from the source. Those that are not among the failures are stored.
+     * @param taken How many packets were read from the source. Each of these packets is either stored or listed in `failures`.
      */
     constructor(failures, taken) {
         const { index, error: cause } = failures[0];

@@ -1,14 +1,14 @@
 // The publishing pipeline
 //
-// The packets of a repository must be stored in order and once, whatever fails. Thousands must be in flight, because each
-// receipt waits for an fsync on a majority. And a repository that is refused must not delay the others.
+// The packets of a repository must be stored in order and exactly once, despite failures. Thousands must be in flight, because each
+// receipt waits for an fsync on a majority of the replicas. If one repository's packets are refused, other repositories must not wait.
 //
-//  1. The encoder checks the packet and copies it into its wire form, within the caller's call.
+// 1. The encoder checks and encodes the packet before the caller's publish call returns.
 //  2. `push` counts it in the window, and appends it to the lane of its repository (lane.ts).
 //  3. `pump` runs once the caller's task has ended, so the packets of one task share requests without a timer. It queues
 //     each ready lane for the node that the router names, and gathers the lanes of a node into frames.
 //  4. The sender posts a frame, and returns a result for each packet. Meanwhile its lanes collect their next packets.
-//  5. Each lane takes its results, and `advance` does what the lane needs next: send, back off, or get a new epoch.
+// 5. Each lane processes its results. Then `advance` starts the lane's next step: sending, backing off, or getting a new epoch.
 //
 // While packets wait, the timer for their deadlines keeps the process alive. So a program that ends normally sends them,
 // or gets their errors. An idle publisher has no timer and no request.
@@ -62,7 +62,7 @@ export class Publisher {
         this.producer = new Producer(connection, producer);
         this.sender = new Sender(connection, this.producer.field);
     }
-    /** Queues a packet. Exactly one of resolve and reject is called. The signal must not have aborted yet. */
+    /** Queues a packet. Later, either `resolve` or `reject` is called once. The signal must not have aborted yet. */
     push(packet, options, resolve, reject, index = 0) {
         const { repo, bytes, size, send } = packet;
         // Each unordered packet is a repository of its own.
@@ -84,7 +84,7 @@ export class Publisher {
             this.advance(lane);
         return entry;
     }
-    /** Fails a packet now. It may still be stored if it was sent. */
+    /** Fails a packet immediately. If the packet was already sent, the node may still store it. */
     withdraw(entry, error) {
         if (entry.ended)
             return;
@@ -119,7 +119,7 @@ export class Publisher {
         this.lanes.set(repo, lane);
         return lane;
     }
-    /** Removes idle lanes. Their repositories later restart under a higher epoch. A stable name keeps its lanes, as it cannot raise its own epoch. */
+    /** Removes idle lanes, which later restart under a higher epoch. Lanes stay if the producer name is stable, because the cluster issues its epochs. */
     evictIdleLanes() {
         for (const [name, lane] of this.producer.stableName === undefined ? this.lanes : []) {
             if (this.active.has(lane))

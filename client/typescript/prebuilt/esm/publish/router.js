@@ -8,7 +8,7 @@ const REFRESH_MS = 1000;
 const PROBE_INTERVAL_MS = 250;
 export class Router {
     connection;
-    /** Changes whenever repositories may need another address. */
+    /** A counter that changes whenever the address for a repository may have changed. */
     version = 0;
     targets = new Map();
     addressOfNode = new Map();
@@ -41,7 +41,7 @@ export class Router {
     }
     /** Records the routes that the node at `address` has sent. */
     learn(address, routes) {
-        // Only configured addresses may change the cluster id. From this network, an advertised address may lead to another cluster.
+        // Accept a new cluster id only from a configured address. In the client's network, an advertised address may lead to another cluster.
         const given = this.connection.settings.addresses.includes(address);
         if (routes.clusterId !== this.clusterId && !given) {
             this.failed(address);
@@ -69,7 +69,7 @@ export class Router {
         this.connection.failed(address);
         this.probe((target) => target !== this.targets.get(address));
     }
-    /** Keeps the leader with the higher term for each partition, because a node may report outdated leaders. */
+    /** For each partition, keeps the leader that has the higher term, because a node may report outdated leaders. */
     mergeLeaders(routes) {
         const layout = `${routes.clusterId} ${routes.hashSeed} ${routes.partitions.length}`;
         if (layout !== this.layout) {

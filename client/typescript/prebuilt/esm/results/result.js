@@ -21,7 +21,7 @@ export function resultOf(json) {
         contentDiffers: json.content_differs ?? false,
     };
 }
-/** The packet of a call is stored, but is not done. The code is its state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
+/** Thrown by `call` if its packet was stored but is not done. The code is the packet's state: `DEAD`, `CANCELLED`, `SUPERSEDED` or `PENDING`. */
 export class NoResultError extends WaystationError {
     result;
     name = "NoResultError";

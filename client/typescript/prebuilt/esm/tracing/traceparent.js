@@ -12,7 +12,7 @@ export function formatTraceparent(span) {
     const text = span && `00-${span.traceId}-${span.spanId}-${(span.traceFlags & 0xff).toString(16).padStart(2, "0")}`;
     return text !== undefined && TRACEPARENT.test(text) ? text : undefined;
 }
-/** Returns a context with only the given span, or an empty one. */
+/** Returns a context that contains only the given span. If `span` is undefined, the context is empty. */
 export function contextOf(api, span) {
     return span === undefined ? api.ROOT_CONTEXT : api.trace.setSpanContext(api.ROOT_CONTEXT, span);
 }

@@ -9,7 +9,7 @@ import { CLIENT, CONSUMER, ERROR, isOpenTelemetry, PRODUCER } from "./api.js";
 import { contextOf, formatTraceparent, parseTraceparent } from "./traceparent.js";
 const ID = "messaging.message.id";
 const SEQUENCE = "messaging.waystation.sequence";
-/** Returns undefined if tracing is off. */
+/** Checks the tracing options, and returns the client's Tracing. Returns undefined if tracing is off. */
 export function configureTracing({ tracing, tracerProvider }) {
     if (tracing === undefined && tracerProvider === undefined)
         return undefined;
@@ -27,7 +27,7 @@ export class Tracing {
         this.api = api;
         this.tracer = tracer;
     }
-    /** Starts the span of one packet's publishing. The content must have been checked. */
+    /** Starts the span for publishing one packet. The caller must validate the content first. */
     send(repo, content, options) {
         const attributes = { ...common("send", repo), ...ofPacket(options.id, options.kind, content) };
         const active = this.api.context.active();
@@ -40,7 +40,7 @@ export class Tracing {
         const parent = this.activeSpan() === undefined ? contextOf(this.api, origin) : active;
         return new Send(this.tracer.startSpan("send", { kind: CLIENT, attributes, links: linkTo(origin) }, parent), options);
     }
-    /** Returns a handler that runs each call of `handler` inside its span. */
+    /** Wraps `handler` so that each call runs inside a new span. */
     wrap(handler, config) {
         // Read the active span now, because handler calls later run in the context of an unrelated socket or timer.
         const ambient = this.activeSpan();
@@ -74,7 +74,7 @@ export class Tracing {
         return formatTraceparent(span) === undefined ? undefined : span;
     }
 }
-/** The span of one packet's publishing. */
+/** The span that covers the publishing of one packet. */
 export class Send {
     span;
     options;

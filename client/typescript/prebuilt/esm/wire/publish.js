@@ -18,7 +18,7 @@ export function writeFrame(writer, packets, producer) {
     }
     return writer.finish();
 }
-/** Decodes the answer to a frame of these packets. */
+/** Decodes the node's answer to a frame. `packets` are the packets that the frame contained. */
 export function readAnswer(body, packets) {
     const results = [];
     let routes;

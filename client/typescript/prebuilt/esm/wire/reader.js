@@ -7,7 +7,7 @@ export function malformed(what) {
     return errorOf("UNKNOWN", `the node's answer is malformed: ${what}`);
 }
 /**
- * Reads one protobuf message. Call `next` for each field's number, and then one method for its value, or `skip`.
+ * Reads one protobuf message. For each field, call `next` to get its number. Then either read its value with one method, or call `skip`.
  * Malformed input throws an OutcomeUnknownError.
  */
 export class Reader {

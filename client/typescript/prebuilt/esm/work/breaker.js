@@ -6,7 +6,7 @@ export class Breaker {
     generation = 0;
     state = "closed";
     openUntil = 0;
-    /** Consecutive failures while closed, and successes while half-open. */
+    /** While the breaker is closed, this counts consecutive failures. While it is half-open, this counts successes. */
     streak = 0;
     trialsStarted = 0;
     constructor(options, changed) {

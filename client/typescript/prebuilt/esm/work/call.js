@@ -1,4 +1,4 @@
-/** One call of a handler: a packet, or consecutive packets of one repository. */
+/** One call of a handler. It covers one packet, or consecutive packets of one repository. */
 export class Call {
     packets;
     startedAt;

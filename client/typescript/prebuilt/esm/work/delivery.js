@@ -30,7 +30,7 @@ export class Delivery {
     /** When the lease expires, according to the node's clock. */
     leaseExpiresAt = 0;
     redelivered = false;
-    /** The packet uses no credit. */
+    /** Whether this is an extra packet of a large lease. Such a packet uses no credit. */
     extra = false;
     finished = false;
     result = undefined;
@@ -190,7 +190,7 @@ export class Delivery {
         this.finished = false;
         this.result = this.nextPackets = undefined;
     }
-    /** Returns a promise if live output is still being sent. */
+    /** If live output is still being sent, returns a promise that resolves when the output is stored or dropped. */
     flushOutput() {
         return this.#output?.flush();
     }

@@ -7,20 +7,20 @@ const MARK = Symbol.for("waystation.outcome");
 function markOf(value) {
     return typeof value === "object" && value !== null ? value[MARK] : undefined;
 }
-/** Reports whether `error` is a `Dead` of any copy of this package. */
+/** Reports whether `error` is a `Dead` error, even if another copy of this package created it. */
 export function isDead(error) {
     return markOf(error) === "Dead";
 }
-/** Reports whether `error` is a `Retry` or a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `Retry` or `HoldGroup` error, even if another copy of this package created it. */
 export function isRetry(error) {
     return markOf(error) === "Retry" || isHold(error);
 }
-/** Reports whether `error` is a `HoldGroup` of any copy of this package. */
+/** Reports whether `error` is a `HoldGroup` error, even if another copy of this package created it. */
 export function isHold(error) {
     return markOf(error) === "HoldGroup";
 }
 const RETRY_OPTIONS = new Set(["afterMs", "uncharged", "message", "cause"]);
-/** Thrown by a handler: the packet is delivered again later. */
+/** A handler throws this error to have its packet delivered again later. */
 export class Retry extends Error {
     name = "Retry";
     afterMs;
@@ -34,7 +34,7 @@ export class Retry extends Error {
         Object.defineProperty(this, MARK, { value: "Retry", configurable: true });
     }
 }
-/** Thrown by a handler: no worker of the group gets a packet for `afterMs`. The attempt is not charged. */
+/** A handler throws this error to pause deliveries to the whole group for `afterMs`. The attempt does not count. */
 export class HoldGroup extends Retry {
     name = "HoldGroup";
     constructor(options = {}) {
@@ -43,7 +43,7 @@ export class HoldGroup extends Retry {
         Object.defineProperty(this, MARK, { value: "HoldGroup" });
     }
 }
-/** Thrown by a handler: the packet becomes a dead letter at once, even if it has attempts left. */
+/** A handler throws this error to turn its packet into a dead letter at once, even if the packet has attempts left. */
 export class Dead extends Error {
     name = "Dead";
     constructor(message = "rejected by the worker", options) {
@@ -51,12 +51,12 @@ export class Dead extends Error {
         Object.defineProperty(this, MARK, { value: "Dead" });
     }
 }
-/** The reason of `packet.signal` when the lease has ended. Another worker may have the packet already. */
+/** `packet.signal` aborts with this error when the lease has ended. Another worker may have the packet already. */
 export class LeaseLost extends Error {
     why;
     revoked;
     name = "LeaseLost";
-    /** @param revoked A cancel, seek, purge or a newer packet has ended the lease. The attempt does not count. */
+    /** @param revoked True if the lease was ended by a cancellation, a seek, a purge or a newer packet. The attempt then does not count. */
     constructor(why, revoked = false) {
         super(`the lease is ${revoked ? "revoked" : "lost"}: ${why}`);
         this.why = why;
@@ -67,7 +67,7 @@ export class LeaseLost extends Error {
         return new LeaseLost(refusal.message, refusal.field === "revoked");
     }
 }
-/** The reason of `packet.signal` when the handler has run for `timeLimitMs`. The attempt has failed. */
+/** `packet.signal` aborts with this error when the handler has run for `timeLimitMs`. The attempt has failed. */
 export class TimeLimitExceeded extends Error {
     limitMs;
     name = "TimeLimitExceeded";
@@ -76,7 +76,7 @@ export class TimeLimitExceeded extends Error {
         this.limitMs = limitMs;
     }
 }
-/** The reason of `packet.signal` when the drain timeout has passed. The packet is released, and the attempt does not count. */
+/** `packet.signal` aborts with this error when the drain timeout has passed. The packet is released, and the attempt does not count. */
 export class DrainTimedOut extends Error {
     name = "DrainTimedOut";
     constructor() {

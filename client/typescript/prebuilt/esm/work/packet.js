@@ -1,7 +1,7 @@
 // The hooks for "waystation/pool". They are global symbols, because a bundled program and the pool may load separate copies of this package.
-/** A handler's method that the worker calls before its warm-up. */
+/** The key of an optional method of a handler. The worker calls that method before the warm-up. */
 export const OPEN = Symbol.for("waystation.handler.open");
-/** The key of a packet's method that restarts the time limit after a given delay. */
+/** The key of an optional method of a packet. That method restarts the time limit after a given delay. */
 export const RESTART_LIMIT = Symbol.for("waystation.packet.restartLimit");
-/** A packet's property, which a client with tracing sets before each handler call. */
+/** The key of a packet's tracing data. If tracing is on, the client sets that data before each handler call. */
 export const TRACE = Symbol.for("waystation.packet.trace");

@@ -14,7 +14,7 @@ function notify(signal) {
         subscriber();
 }
 /**
- * Calls `drain` at the first SIGTERM or SIGINT, and `hurry` at a later one. Returns the function that
+ * Calls `drain` at the first SIGTERM or SIGINT, and calls `hurry` at a later signal. Returns the function that
  * unsubscribes. It does nothing in a runtime without signals.
  */
 export function onStopSignal(drain, hurry, flush) {

@@ -20,7 +20,7 @@ const HEARTBEAT_MS = 10_000;
 const SETTLE_WAIT_MS = 5000;
 /** The longest delay before a reconnect. It is short because a node restarts in less than a second. */
 const MAX_RECONNECT_MS = 400;
-/** The size at which a request is full. Its last settlement may exceed it. */
+/** A request is full at this size. The last settlement that is added may take the request beyond this size. */
 const MAX_REQUEST_BYTES = 1 << 20;
 const OUTCOME_NAMES = { [Outcome.Done]: "done", [Outcome.Retry]: "retry", [Outcome.Dead]: "dead" };
 /** Runs a task after the event loop has processed pending IO. A promise callback cannot be used, because it runs before any IO. */
@@ -32,7 +32,7 @@ const afterIO = globalThis.setImmediate ?? ((task) => setTimeout(task, 0));
  * in flight; so requests grow with the load. No packet has a timer: one tick checks all deadlines.
  *
  * Timeouts for the node are counted in ticks, not read from the clock. After a handler has
- * blocked the event loop, timers fire before the socket is read, and the clock would show a silent node.
+ * blocked the event loop, timers fire before the socket is read. By the clock, a healthy node would then seem silent.
  */
 export class Worker {
     context;
@@ -66,7 +66,7 @@ export class Worker {
         this.config = context.config;
         this.dispatcher = new Dispatcher(this.config, this.ledger, runner, this);
     }
-    /** Aborts when the drain begins. */
+    /** A signal that aborts when the drain begins. */
     get draining() {
         return this.drainStart.signal;
     }
@@ -143,7 +143,7 @@ export class Worker {
             await this.until(() => stream.failure !== undefined || this.outOfTime || (this.drainSent && stream.idle && isDrained()) || shouldLeave());
             if (stream.failure !== undefined)
                 throw stream.failure;
-            // Unless the stream is fully drained, keep the leases for the next stream. This happens when changing nodes, or when the breaker's pause ends.
+            // Keep the leases for the next stream if this stream is not fully drained, as when the worker changes nodes or the breaker's pause ends.
             if (!this.drainSent || !this.allSettled || !stream.idle)
                 return;
             for (const lane of this.ledger.lanes.values())

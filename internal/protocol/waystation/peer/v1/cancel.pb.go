@@ -33,7 +33,7 @@ type CancelRequest struct {
 	// Group, if set, limits the cancellation to the group with this stored name. An older node would ignore this field, so
 	// the caller first checks that all nodes support it.
 	Group []byte `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
-	// Forgotten is as in waystation.v1.ErasePacketRequest.
+	// Forgotten has the same meaning as in waystation.v1.ErasePacketRequest.
 	Forgotten     bool `protobuf:"varint,7,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

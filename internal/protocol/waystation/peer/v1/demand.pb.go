@@ -69,7 +69,7 @@ func (x *CountDemandRequest) GetQueries() []*DemandQuery {
 type DemandQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	// OnlyActive makes the query cheap for a large backlog. Only GroupDemand.active is then correct.
+	// If only_active is set, only GroupDemand.active is computed correctly. This makes the query cheap for a large backlog.
 	OnlyActive    bool `protobuf:"varint,2,opt,name=only_active,json=onlyActive,proto3" json:"only_active,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -173,7 +173,7 @@ func (x *CountDemandResponse) GetGroups() []*GroupDemand {
 	return nil
 }
 
-// GroupDemand is the work that a group has for its workers.
+// GroupDemand says how much work is available for a group's workers.
 type GroupDemand struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Repositories counts those that are ready or leased. It is 0 for a paused group.

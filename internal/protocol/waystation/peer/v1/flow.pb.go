@@ -61,7 +61,7 @@ type SampleFlowsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Partitions lists the partitions that the callee led during the whole sample.
 	Partitions []uint32 `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
-	// Groups omits any group whose figures are all 0.
+	// Groups lists only the groups that have at least one figure other than 0.
 	Groups        []*SampledFlow `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -111,7 +111,7 @@ func (x *SampleFlowsResponse) GetGroups() []*SampledFlow {
 	return nil
 }
 
-// SampledFlow describes a group over a few seconds. The sums over all leaders are the cluster's figures.
+// SampledFlow has one leader's figures for a group, measured over a few seconds. Add up all leaders' figures to get those of the cluster.
 type SampledFlow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -223,7 +223,7 @@ func (x *SampledFlow) GetBudgetUsed() uint64 {
 	return 0
 }
 
-// SampledWork has the per-second rates of a group's stable workers or of its variant.
+// SampledWork has the per-second rates of one set of a group's workers: either the stable workers or the variant's workers.
 type SampledWork struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Done   float32                `protobuf:"fixed32,1,opt,name=done,proto3" json:"done,omitempty"`
@@ -287,7 +287,7 @@ func (x *SampledWork) GetBusy() float32 {
 
 type CopyFlowsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// After is the last group of the previous page, or 0.
+	// The field `after` is the id of the last group on the previous page. It is 0 for the first page.
 	After         uint32 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -381,9 +381,9 @@ type FlowHistory struct {
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	// Name is the group's name without the namespace prefix, because that prefix is not valid UTF-8.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Hour has the measured minutes of the last hour.
+	// Hour has one element for each minute of the last hour that was measured.
 	Hour []*FlowMinute `protobuf:"bytes,3,rep,name=hour,proto3" json:"hour,omitempty"`
-	// Busy and done are decaying sums of processing seconds and of packets. Their ratio is the time per packet.
+	// Busy is a sum of processing seconds, and `done` is a sum of packets. Both decay over time. Their ratio is the time per packet.
 	Busy float64 `protobuf:"fixed64,4,opt,name=busy,proto3" json:"busy,omitempty"`
 	Done float64 `protobuf:"fixed64,5,opt,name=done,proto3" json:"done,omitempty"`
 	// Model is an encoded forecast.Model, or empty.

@@ -92,7 +92,7 @@ type CountGroupResponse struct {
 	TimeMs int64  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	// KeepMs is how long the group's namespace keeps settled packets.
 	KeepMs uint64 `protobuf:"varint,5,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
-	// Held is true during a hold and the gradual start after it. HeldUntilMs is 0 once the hold's time has passed.
+	// Held is true during a group hold, and during the gradual restart that follows. HeldUntilMs is 0 once the hold has expired.
 	Held          bool  `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`
 	HeldUntilMs   int64 `protobuf:"varint,7,opt,name=held_until_ms,json=heldUntilMs,proto3" json:"held_until_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -25,9 +25,9 @@ const (
 type BorrowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	// Partition is the borrower.
+	// Partition is the partition that asks for a share of the limits.
 	Partition uint32 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Term and number order the requests of a partition.
+	// The fields `term` and `number` determine the order of one partition's requests.
 	Term   uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	Number uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
 	// Loan is an encoded repository.Loan.

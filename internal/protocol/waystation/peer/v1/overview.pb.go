@@ -24,8 +24,8 @@ const (
 
 type InspectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Group, if set, requests only this group's stuck lanes, up to the limit. With 0, the response has the oldest stuck
-	// lane for each group and cause.
+	// If `group` is set, the response lists that group's stuck lanes, up to the limit. If it is 0, the response has the
+	// oldest stuck lane for each combination of group and cause.
 	Group         uint32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -83,7 +83,7 @@ type InspectResponse struct {
 	Groups     []*InspectedGroup `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Findings lists the problems that the callee can detect without asking other nodes.
 	Findings []*v1.Finding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
-	// LastBackupMs is the start of the last backup that the callee knows of; 0: none.
+	// LastBackupMs is the start time of the last backup that the callee knows of, or 0 if it knows of none.
 	LastBackupMs  int64 `protobuf:"varint,4,opt,name=last_backup_ms,json=lastBackupMs,proto3" json:"last_backup_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -147,7 +147,7 @@ func (x *InspectResponse) GetLastBackupMs() int64 {
 	return 0
 }
 
-// InspectedGroup describes a group that has work, dead letters, or workers that are silent or have an open breaker.
+// InspectedGroup describes one group. A group is reported if it has work or dead letters, or if a worker is silent or has an open breaker.
 type InspectedGroup struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -243,7 +243,7 @@ func (x *InspectedGroup) GetSilentWorkers() bool {
 	return false
 }
 
-// InspectedLane is a stuck lane, or a lane that only waits for its turn and has the cause "queued".
+// InspectedLane describes a stuck lane. If the cause is "queued", the lane is not stuck, and only waits for its turn.
 type InspectedLane struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lane  *v1.StuckRepository    `protobuf:"bytes,1,opt,name=lane,proto3" json:"lane,omitempty"`
@@ -310,9 +310,9 @@ type ReadSamplesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Namespace selects the figures of one namespace.
 	Namespace *uint32 `protobuf:"varint,1,opt,name=namespace,proto3,oneof" json:"namespace,omitempty"`
-	// AfterMs omits the samples up to this log time.
+	// Only samples that are later than the log time after_ms are returned.
 	AfterMs int64 `protobuf:"varint,2,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`
-	// Copies also requests the callee's copies of other nodes' samples.
+	// If `copies` is true, the callee also returns the samples that it has copied from other nodes.
 	Copies        bool `protobuf:"varint,3,opt,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -475,10 +475,10 @@ type Sample struct {
 	Refused  uint64 `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
 	// OldestAgeMs is the age of the oldest waiting packet.
 	OldestAgeMs int64 `protobuf:"varint,5,opt,name=oldest_age_ms,json=oldestAgeMs,proto3" json:"oldest_age_ms,omitempty"`
-	// Receipts and waits are the buckets of metric.Counts, without the zeros at the end.
+	// The fields `receipts` and `waits` are histogram buckets (metric.Counts). Trailing zeros are omitted.
 	Receipts []uint64 `protobuf:"varint,6,rep,packed,name=receipts,proto3" json:"receipts,omitempty"`
 	Waits    []uint64 `protobuf:"varint,7,rep,packed,name=waits,proto3" json:"waits,omitempty"`
-	// Led counts the partitions that the node led during the whole step.
+	// The field `led` is the number of partitions that the node led during the whole step.
 	Led uint32 `protobuf:"varint,8,opt,name=led,proto3" json:"led,omitempty"`
 	// Nodes, nodes_up and leaderless are the node's view of the cluster. Each partition that lacks a copy is
 	// counted by one node.

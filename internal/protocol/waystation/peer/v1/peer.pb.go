@@ -1306,7 +1306,7 @@ type ReportResponse struct {
 	// DiskSizeBytes and disk_reserve_bytes are as in waystation.v1.NodeDisk.
 	DiskSizeBytes    uint64 `protobuf:"varint,8,opt,name=disk_size_bytes,json=diskSizeBytes,proto3" json:"disk_size_bytes,omitempty"`
 	DiskReserveBytes uint64 `protobuf:"varint,9,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"`
-	// RoundTrips are the callee's measured round trips to the nodes that it reaches. They are sent with events.
+	// RoundTrips has the round-trip times from the callee to the nodes that it reaches. It is set only if events were requested.
 	RoundTrips    []*NodeRoundTrip `protobuf:"bytes,10,rep,name=round_trips,json=roundTrips,proto3" json:"round_trips,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1935,7 +1935,7 @@ type DeliverOpen struct {
 	ExtraPackets bool `protobuf:"varint,36,opt,name=extra_packets,json=extraPackets,proto3" json:"extra_packets,omitempty"`
 	// GrowingLeases is as in waystation.v1.WorkOpen.
 	GrowingLeases bool `protobuf:"varint,45,opt,name=growing_leases,json=growingLeases,proto3" json:"growing_leases,omitempty"`
-	// HidesStarts is true for a stream without waystation.v1.WorkOpen.reports_started.
+	// HidesStarts is true if the worker opened its stream without setting waystation.v1.WorkOpen.reports_started.
 	HidesStarts   bool `protobuf:"varint,46,opt,name=hides_starts,json=hidesStarts,proto3" json:"hides_starts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3081,8 +3081,8 @@ type WorkerSelf struct {
 	HeartbeatMs uint32                 `protobuf:"varint,5,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	// Name is as in waystation.v1.WorkOpen.
 	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
-	// Draining is true if the worker has asked for no more packets, and breaker_open if that is
-	// because of its circuit breaker.
+	// Draining is true if the worker has asked for no more packets. The field breaker_open is also true if the reason is
+	// that its circuit breaker opened.
 	Draining    bool     `protobuf:"varint,7,opt,name=draining,proto3" json:"draining,omitempty"`
 	BreakerOpen bool     `protobuf:"varint,8,opt,name=breaker_open,json=breakerOpen,proto3" json:"breaker_open,omitempty"`
 	Liveness    Liveness `protobuf:"varint,9,opt,name=liveness,proto3,enum=waystation.peer.v1.Liveness" json:"liveness,omitempty"`

@@ -31,7 +31,7 @@ type SearchReposRequest struct {
 	PacketId  string                 `protobuf:"bytes,4,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	// Patterns limits the search to the repositories that the client's key allows. Empty means all repositories.
 	Patterns []string `protobuf:"bytes,5,rep,name=patterns,proto3" json:"patterns,omitempty"`
-	// After makes the search continue after this repository name.
+	// If `after` is set, the search continues after the repository with this name.
 	After         string `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
 	Limit         uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -121,7 +121,7 @@ type SearchReposResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Repos has all matches in the searched range, sorted by name.
 	Repos []*v1.RepositoryMatch `protobuf:"bytes,1,rep,name=repos,proto3" json:"repos,omitempty"`
-	// Through is the name at which the searched range ends. It is empty if all partitions were searched to the end.
+	// The field `through` is the name at which the searched range ends. It is empty if all partitions were searched to the end.
 	Through       string   `protobuf:"bytes,2,opt,name=through,proto3" json:"through,omitempty"`
 	Partitions    []uint32 `protobuf:"varint,3,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -42,8 +42,8 @@ var file_waystation_peer_v1_service_proto_extTypes = []protoimpl.ExtensionInfo{
 
 // Extension fields to descriptorpb.MethodOptions.
 var (
-	// WireService replaces "Peer" in a method's name on the wire. Released nodes call and serve the method
-	// under that name, so it must never change. A new method needs none.
+	// WireService replaces "Peer" in a method's name on the wire. Released nodes call and serve the method under that name,
+	// so it must never change. A new method does not need this option.
 	//
 	// optional string wire_service = 51100;
 	E_WireService = &file_waystation_peer_v1_service_proto_extTypes[0]

@@ -125,7 +125,7 @@ type PeerClient interface {
 	CountNamespace(ctx context.Context, in *CountNamespaceRequest, opts ...grpc.CallOption) (*CountNamespaceResponse, error)
 	// AwaitDeletion returns once the callee knows that a namespace is deleted.
 	AwaitDeletion(ctx context.Context, in *AwaitDeletionRequest, opts ...grpc.CallOption) (*AwaitDeletionResponse, error)
-	// StoredBytes reports the bytes of the namespaces with a disk limit, in one partition that the callee leads.
+	// StoredBytes reports, for each namespace that has a disk limit, the bytes stored in one partition. The callee must lead that partition.
 	StoredBytes(ctx context.Context, in *StoredBytesRequest, opts ...grpc.CallOption) (*StoredBytesResponse, error)
 	// CountGroup counts a group's unsettled packets, after a read barrier.
 	CountGroup(ctx context.Context, in *CountGroupRequest, opts ...grpc.CallOption) (*CountGroupResponse, error)
@@ -144,7 +144,7 @@ type PeerClient interface {
 	SampleFlows(ctx context.Context, in *SampleFlowsRequest, opts ...grpc.CallOption) (*SampleFlowsResponse, error)
 	// CopyFlows returns one page of the groups' histories, which cover the whole cluster.
 	CopyFlows(ctx context.Context, in *CopyFlowsRequest, opts ...grpc.CallOption) (*CopyFlowsResponse, error)
-	// Inspect returns the callee's own problems, and the work and the stuck lanes of the partitions that it leads.
+	// Inspect returns the callee's own problems. For the partitions that the callee leads, it also returns the work and the stuck lanes.
 	Inspect(ctx context.Context, in *InspectRequest, opts ...grpc.CallOption) (*InspectResponse, error)
 	// ReadSamples returns the callee's figures of the last hour.
 	ReadSamples(ctx context.Context, in *ReadSamplesRequest, opts ...grpc.CallOption) (*ReadSamplesResponse, error)
@@ -635,7 +635,7 @@ type PeerServer interface {
 	CountNamespace(context.Context, *CountNamespaceRequest) (*CountNamespaceResponse, error)
 	// AwaitDeletion returns once the callee knows that a namespace is deleted.
 	AwaitDeletion(context.Context, *AwaitDeletionRequest) (*AwaitDeletionResponse, error)
-	// StoredBytes reports the bytes of the namespaces with a disk limit, in one partition that the callee leads.
+	// StoredBytes reports, for each namespace that has a disk limit, the bytes stored in one partition. The callee must lead that partition.
 	StoredBytes(context.Context, *StoredBytesRequest) (*StoredBytesResponse, error)
 	// CountGroup counts a group's unsettled packets, after a read barrier.
 	CountGroup(context.Context, *CountGroupRequest) (*CountGroupResponse, error)
@@ -654,7 +654,7 @@ type PeerServer interface {
 	SampleFlows(context.Context, *SampleFlowsRequest) (*SampleFlowsResponse, error)
 	// CopyFlows returns one page of the groups' histories, which cover the whole cluster.
 	CopyFlows(context.Context, *CopyFlowsRequest) (*CopyFlowsResponse, error)
-	// Inspect returns the callee's own problems, and the work and the stuck lanes of the partitions that it leads.
+	// Inspect returns the callee's own problems. For the partitions that the callee leads, it also returns the work and the stuck lanes.
 	Inspect(context.Context, *InspectRequest) (*InspectResponse, error)
 	// ReadSamples returns the callee's figures of the last hour.
 	ReadSamples(context.Context, *ReadSamplesRequest) (*ReadSamplesResponse, error)

@@ -27,7 +27,7 @@ type SendToStreamRequest struct {
 	Stream string `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
 	// Request is an encoded waystation.v1.WorkRequest that has not been validated yet.
 	Request []byte `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
-	// Close is set instead of request when the worker has finished sending.
+	// The field `close` is set, instead of `request`, when the worker has finished sending.
 	Close         bool `protobuf:"varint,3,opt,name=close,proto3" json:"close,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -124,7 +124,7 @@ type CancelToolCallRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Call is a hash of the client's key, its session and the id of its request.
 	Call string `protobuf:"bytes,1,opt,name=call,proto3" json:"call,omitempty"`
-	// Unique says that no other call has this hash, so the callee also cancels a call that arrives later.
+	// Unique is true if no other call has this hash. The callee then cancels the call even if the call arrives after this request.
 	Unique        bool `protobuf:"varint,2,opt,name=unique,proto3" json:"unique,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

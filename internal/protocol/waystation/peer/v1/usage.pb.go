@@ -145,7 +145,7 @@ func (x *StoredBytesResponse) GetSpare() []*SpareBytes {
 	return nil
 }
 
-// SpareBytes is the part of a namespace's bytes in one partition that can be evicted.
+// SpareBytes says how many of a namespace's bytes can be evicted from one partition.
 type SpareBytes struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace uint32                 `protobuf:"varint,1,opt,name=namespace,proto3" json:"namespace,omitempty"`

@@ -7,7 +7,7 @@ export interface Child {
     /** Emits "message", "error" and "exit". */
     events: EventEmitter;
     send(command: Command): void;
-    /** Kills the thread or process. If `busy` is true, the subprocesses of a process are killed too. */
+    /** Kills the thread or process. If it is a process and `busy` is true, its subprocesses are killed too. */
     kill(busy: boolean): void;
 }
 /** Returns the file that each thread or process runs. */
