@@ -173,7 +173,8 @@ test("a producer's name fences its earlier process", LIMIT, async () => {
   const [old, next] = [team().client({ producer: "importer" }), team().client({ producer: "importer" })];
   await old.publish("fenced", "old");
   await next.publish("fenced", "new");
-  await assert.rejects(old.publish("fenced", "late"), FencedError);
+  // If a leader changes meanwhile, the client cannot know whether this packet was stored.
+  await assert.rejects(old.publish("fenced", "late"), (error) => error instanceof FencedError || /before its producer was fenced/.test(String(error)));
   await assert.rejects(old.publish("fenced", "later"), FencedError);
   await next.publish("fenced", "newer");
   assert.deepEqual(await stored(next, "fenced"), ["old", "new", "newer"]);
