@@ -93,7 +93,7 @@ func (b *repoPublish) markMatchedLanes() error {
 	return nil
 }
 
-// countArrivals moves g.arrived to m.state.FilteredArrivals, because g is discarded when its namespace is packed.
+// countArrivals moves g.Arrived to m.state.FilteredArrivals, because g is discarded when its namespace is packed.
 func (m *Machine) countArrivals(g *state.Group) {
 	if g.Arrived == 0 {
 		return

@@ -84,7 +84,7 @@ type Grant struct {
 	// with a budget needs both fields. They require LevelCostly.
 	Cost   uint32
 	CostOf Seq
-	// Grows, unless 0, is the token of an open lease to which the packets are added. That lease must end at the sequence After.
+	// If Grows is not 0, it is the token of an open lease to which the packets are added. That lease must end at the sequence After.
 	// If the lane is no longer leased, the packets start a new lease. In both cases MaxPackets may exceed the group's MaxBatch.
 	// Grows implies InTurn, cannot be combined with Cost, and requires [View.AllowsGrowth].
 	Grows Token

@@ -16,7 +16,7 @@ func newCostlyCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	return newClusterAt(t, LevelCostly, groups...)
 }
 
-// newCombinedCluster is newCostlyCluster at LevelCombined.
+// newCombinedCluster is like newCostlyCluster, but the partition is at LevelCombined.
 func newCombinedCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	return newClusterAt(t, LevelCombined, groups...)
 }

@@ -11,10 +11,9 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// EachPacket visits the packets of an entry's publish commands, unpacked, including those that Apply refuses
-// or finds to be duplicates. A packet is valid only during the visit. EachPacket returns the
-// number of other commands in the entry. If the entry is damaged, it visits the intact packets and
-// returns an error.
+// EachPacket unpacks and visits each packet in an entry's publish commands. It also visits packets that Apply refuses
+// or finds to be duplicates. A packet is valid only during the visit. EachPacket returns the number of other commands
+// in the entry. If the entry is damaged, it visits the intact packets and returns an error.
 func EachPacket(entry []byte, visit func(ns namespace.ID, offset int, packet []byte) error) (others int, err error) {
 	damaged := 0
 	err = eachCommand(entry, func(kind byte, body []byte, off int) error {

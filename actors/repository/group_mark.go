@@ -23,7 +23,7 @@ func (e *EntryBuilder) AddMark(x *Mark) {
 	e.add(cmdMark, x.Append(record.AppendUvarints(nil, uint64(x.Group), x.Request)))
 }
 
-// MaxPendingMarks limits a group's marks with unfinished walks. Apply ignores marks beyond this limit: see
+// MaxPendingMarks is the maximum number of unfinished seeks and purges in one group. Apply ignores further marks: see
 // [View.HasMark].
 const MaxPendingMarks = 8
 

@@ -80,7 +80,7 @@ func (c *stateRecount) isInGap(g *state.Group, repo string, priority Priority, s
 	return slices.ContainsFunc(c.recordsOf(g.Cfg.ID, repo).gaps[priority], func(x record.Gap) bool { return x.First <= seq && seq <= x.Last })
 }
 
-// DebouncedUntil returns when the debounce of a waiting packet ends, or 0.
+// debouncedUntil returns when the debounce of a waiting packet ends, or 0.
 func (c *stateRecount) debouncedUntil(g *state.Group, repo string, seq Seq) int64 {
 	v, ok := c.recordsOf(g.Cfg.ID, repo).valued[seq]
 	if !ok {

@@ -27,7 +27,7 @@ func describeNamespaces(m *Machine) []any {
 	return list
 }
 
-// IsDropped reports whether a repository's namespace is being removed. No record may outlast that.
+// isDropped reports whether a repository's namespace is being removed. None of its records may remain after the removal.
 func (c *stateRecount) isDropped(repo string) bool {
 	ns := c.m.state.FindNamespace(namespace.Of(repo))
 	if ns == nil {

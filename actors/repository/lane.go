@@ -60,7 +60,7 @@ func (m *Machine) storeLane(g *state.Group, r *state.Repo, l *state.Lane) error 
 	return nil
 }
 
-// keepStart makes the current entry store the start cursors that initCursorsAtTime has found for a lane.
+// keepStart is called when initCursorsAtTime has found a lane's start cursors. It ensures that they are saved with the current entry.
 func (m *Machine) keepStart(g *state.Group, r *state.Repo, l *state.Lane) {
 	l.Dirty = true
 	m.touchLane(g, r, l)

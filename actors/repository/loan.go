@@ -70,7 +70,7 @@ type Borrow struct {
 	Keep  Amount // how much of its unused share the partition keeps
 }
 
-// KeepAll is the value of Borrow.Keep with which a partition keeps its whole share.
+// KeepAll is a value for Borrow.Keep. It lets the partition keep its whole share.
 var KeepAll = Amount{math.MaxUint64, math.MaxUint64, math.MaxUint64, math.MaxUint64}
 
 // AddBorrow adds a command that merges a loan into the group's account, and then returns a part of the unused
@@ -98,7 +98,7 @@ func (m *Machine) applyBorrow(body []byte) error {
 	return nil
 }
 
-// mergeIntoAccount returns the group after merging a loan into its account, or nil if the command has no effect.
+// mergeIntoAccount merges a loan into a group's account, and returns the group. It returns nil if the command has no effect.
 func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*state.Group, error) {
 	g := m.state.Group(id)
 	if g == nil || !m.state.LevelCostly() {

@@ -223,7 +223,7 @@ func (m *referenceModel) checkRunnable(g GroupID) {
 	}
 }
 
-// IsIndexed reports whether the ready index must be right about a lane.
+// isIndexed reports whether the ready index must be up to date for a lane.
 func (m *referenceModel) isIndexed(g GroupID, repo string) bool {
 	return m.first().state.Group(g).IsIndexed(repo) && len(m.groups[g].marksFor(repo)) == 0
 }
@@ -254,7 +254,7 @@ func (m *referenceModel) checkPayloads(rep *testReplica) {
 	}
 }
 
-// CheckPosition checks that a producer's position does not depend on where the repository is
+// checkPosition checks that a producer's position does not depend on where the repository is
 // cached.
 func (m *referenceModel) checkPosition(repo []byte) error {
 	type positionReply struct {

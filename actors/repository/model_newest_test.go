@@ -168,7 +168,7 @@ func (l *modelLane) maySupersede(seq Seq) bool {
 	return l.combined || seq != l.blocked && l.renewed[seq] == 0
 }
 
-// IsOutdated reports whether a packet is superseded after its last failed attempt, instead of becoming a dead letter.
+// isOutdated reports whether a packet is superseded after its last failed attempt, instead of becoming a dead letter.
 func (l *modelLane) isOutdated(seq Seq) bool {
 	return l.combined && l.group.cfg.NewestBy != "" && l.values[seq] != nil && l.values[seq].value != "" && l.newest[l.values[seq].value] > seq
 }
@@ -268,7 +268,7 @@ func (m *referenceModel) checkLoss(l *modelLane, p *modelPacket, got *PacketStat
 	return says
 }
 
-// lose records under each of a packet's sequences that the packet was removed from the lane.
+// lose records that a packet was removed from the lane. It does so for each sequence that the packet has had.
 func (r *modelRepo) lose(l *modelLane, p *modelPacket) {
 	for _, x := range r.copiesOf(cmp.Or(p.first, p.seq)) {
 		l.lost[x.seq] = modelLoss{successor: l.lost[x.seq].successor}

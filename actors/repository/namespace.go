@@ -103,8 +103,8 @@ func (m *Machine) updateLimits(old *Config) {
 // command creates an empty namespace. It requires [LevelManaged].
 func (e *EntryBuilder) AddSetNamespace(c *NamespaceConfig) { e.add(cmdSetNamespace, c.Append(nil)) }
 
-// AddDropNamespace adds a command that deletes a namespace with its groups. Remove commands then
-// delete its records. Apply ignores an unknown namespace, and the default one. It requires [LevelManaged].
+// AddDropNamespace adds a command that deletes a namespace and its groups. The records are deleted later, by remove commands.
+// Apply ignores the command for an unknown namespace and for the default namespace. The command requires [LevelManaged].
 func (e *EntryBuilder) AddDropNamespace(id namespace.ID) {
 	e.addNumbers(cmdDropNamespace, uint64(id))
 }

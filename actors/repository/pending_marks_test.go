@@ -196,7 +196,7 @@ type markTwin struct {
 	counted map[GroupID]Mark
 }
 
-// markTwins holds a partition whose walks end at once, and one whose walks take many steps.
+// markTwins holds two partitions. The eager partition finishes each walk at once, and the lazy partition takes many steps.
 type markTwins struct {
 	t            *testing.T
 	rng          *rand.Rand

@@ -78,8 +78,8 @@ func (m *Machine) withContentCheck(r *state.Repo, p *commandPacket, res PublishR
 	return res, err
 }
 
-// advancePosition records that the producer's next position got the sequence seq. CheckPosition
-// must have passed the packet.
+// advancePosition records the sequence that was assigned to the producer's next position. The caller must first check
+// the packet with CheckPosition.
 func (m *Machine) advancePosition(r *state.Repo, p *commandPacket, prod **record.Producer, seq Seq) {
 	x := *prod
 	switch {

@@ -2,7 +2,7 @@ package repository
 
 import "github.com/waystation/waystation/actors/repository/internal/record"
 
-// The types that callers share with the stored records. Package record defines and documents them.
+// These types are used both by callers and in stored records. Package record defines and documents them.
 //
 //nolint:revive // aliases
 type (

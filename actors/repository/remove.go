@@ -126,7 +126,7 @@ func (m *Machine) removeResults(g *state.Group, limit int) (n int, done bool, er
 }
 
 // removeRecords deletes at most limit records whose keys start with prefix, continuing after
-// g.removal.after. That cursor is a key without its leading bytes, which are passed as table.
+// g.Removal.After. That cursor is a key without its leading bytes, which are passed as table.
 func (m *Machine) removeRecords(g *state.Group, table, prefix []byte, limit int) (n int, done bool, err error) {
 	lower := prefix
 	if x := g.Removal.After; len(x) > 0 {

@@ -57,7 +57,7 @@ func TestQueriesKeepTheCacheWithinItsLimit(t *testing.T) {
 			testkit.Equal(t, name+" of "+repo+": cached", m.state.Repos.ByName.Len(), 1)
 		}
 	}
-	c.do(publishOf("a", prioritized(PriorityLow), prioritized(PriorityNormal))) // a gap, so that a count must read the runs
+	c.do(publishOf("a", prioritized(PriorityLow), prioritized(PriorityNormal))) // create a gap in the sequences, so that a count must read the runs
 	g := c.mustGrant(1, "a", 1)
 	c.do(settleOf(Settle{Group: 1, Repo: []byte("a"), Token: g.Token, Through: g.Packets[0].Seq}))
 	m := c.replicas[1].m

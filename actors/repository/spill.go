@@ -91,9 +91,9 @@ type SpillRecord struct {
 	value []byte
 }
 
-// FindSpillRecord returns the record that holds the bytes of ref. It needs no Machine, so it can run
-// beside Apply. A payload that Apply moves meanwhile may be missed: only View.ReadSpill can confirm
-// that a payload was deleted. The values of state.Get must stay valid.
+// FindSpillRecord returns the record that holds the bytes of ref. It needs no Machine, so it can run concurrently
+// with Apply. It may miss a payload that Apply moves meanwhile, so only View.ReadSpill can confirm that a payload was
+// deleted. The values that the Reader's Get method returns must stay valid.
 func FindSpillRecord(state Reader, p PartitionID, ref Ref) (r SpillRecord, ok bool, err error) {
 	keys := record.Keys{Partition: p}
 	for _, at := range [...]struct {

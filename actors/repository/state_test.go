@@ -80,7 +80,7 @@ func packet(content string) *PublishPacket {
 	return &PublishPacket{Raw: []byte(content), RawCRC: c, ContentCRC: c, Priority: PriorityNormal}
 }
 
-// packed compresses each packet for which compression saves enough bytes, like a leader before it proposes.
+// packed compresses each packet for which compression saves enough bytes, as a leader does before it proposes an entry.
 func packed(items []*PublishPacket) (all []*PublishPacket) {
 	for _, it := range items {
 		x := *it

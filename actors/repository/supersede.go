@@ -257,7 +257,7 @@ func (m *Machine) deleteValued(g *state.Group, r *state.Repo, l *state.Lane, v *
 	m.touchLane(g, r, l)
 }
 
-// forgetValues deletes all records of the packets in (after, UpTo], which leave the lane without a successor.
+// forgetValues deletes all records of the packets in (after, upTo], which leave the lane without a successor.
 func (m *Machine) forgetValues(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, after, upTo Seq) error {
 	list, err := m.state.ListValued(g, r, l, priority, after, upTo)
 	for i := 0; i < len(list) && err == nil; i++ {

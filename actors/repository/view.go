@@ -19,7 +19,7 @@ func Read[T any](v Viewer, read func(m *View) T) (x T) {
 	return x
 }
 
-// The types that callers share with packages view and state, which define and document them.
+// These aliases give callers access to types of the packages view and state, which define and document them.
 //
 //nolint:revive // aliases
 type (

@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// HeadAttempts records the attempts at a lane's first unsettled packet of one priority. Each
-// priority has its own, so that a packet keeps its failures when a higher priority overtakes it.
+// HeadAttempts records the delivery attempts of a lane's first unsettled packet of one priority. Each priority has a
+// separate record, so that a packet keeps its failures when a higher priority overtakes it.
 type HeadAttempts struct {
 	Seq         Seq
 	Attempts    uint32

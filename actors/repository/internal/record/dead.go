@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// Dead is a stored dead letter: the payload's location, and why the group gave the packet up.
+// Dead is a stored dead letter. It holds the payload's location and the reason why the group stopped delivering the packet.
 type Dead struct {
 	Reason      Reason
 	Priority    Priority
@@ -49,7 +49,7 @@ func (x *Dead) Decode(b []byte) error {
 	return d.Err()
 }
 
-// Packet returns the packet of the dead letter with the sequence seq.
+// Packet converts the dead letter to a Packet that has the given sequence.
 func (x *Dead) Packet(seq Seq) *Packet {
 	return &Packet{Info: RunPacket{Seq: seq}, Ref: x.Ref, AcceptedMs: x.AcceptedMs, RedriveOf: x.RedriveOf, EarlierSeqs: x.EarlierSeqs}
 }

@@ -52,7 +52,7 @@ func readList[T ~uint32 | ~uint64](d *decode.Decoder, n uint64) (list []T) {
 	return list
 }
 
-// AppendU32 appends v in big-endian order, which keys use.
+// AppendU32 appends v in big-endian order, which is the byte order of all keys.
 func AppendU32(b []byte, v uint32) []byte { return binary.BigEndian.AppendUint32(b, v) }
 
 // AppendU64 appends v in big-endian order.

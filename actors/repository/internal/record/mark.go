@@ -30,8 +30,8 @@ const (
 	MarkCompare MarkKind = 3
 )
 
-// Walk holds a group's marks. Each one gets its own walk over the repositories, oldest first
-// (see repository's walk.go).
+// Walk holds a group's marks. Each mark gets its own walk over the repositories, and the oldest mark goes first (see
+// walk.go in package repository).
 type Walk struct {
 	Requests []uint64 // of the latest marks, oldest first
 	Sought   bool     // the group had a seek, which replaces its start

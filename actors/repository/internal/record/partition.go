@@ -15,7 +15,7 @@ type Stats struct {
 	SweptMs int64
 }
 
-// Append encodes the statistics with the log time, and with the n buckets of the default namespace.
+// Append encodes the statistics, the log time, and the n buckets of the default namespace.
 func (s *Stats) Append(b []byte, logTimeMs int64, n int, bucket func(i int) *Bucket) []byte {
 	b = append(b, Version1)
 	b = binary.AppendUvarint(b, uint64(logTimeMs))

@@ -62,7 +62,7 @@ func (s *ProducerSet) SetOther(id string, p *Producer) {
 // each range's sequence as a delta from the end of the previous range.
 func (p *Producer) Append(b []byte) []byte { return p.appendFields(append(b, Version1), 0) }
 
-// appendFields is Append without the version. It stores the time as a delta from sinceMs.
+// appendFields is like Append, but omits the version. It stores the time as a delta from sinceMs.
 func (p *Producer) appendFields(b []byte, sinceMs int64) []byte {
 	b = binary.AppendUvarint(b, p.Epoch)
 	b = binary.AppendUvarint(b, p.Last)
@@ -104,7 +104,7 @@ func (p *Producer) decodeFields(d *decode.Decoder, sinceMs int64) error {
 	return d.Err()
 }
 
-// Advance accepts the next position with the sequence seq.
+// Advance accepts the producer's next position, and records the sequence that was assigned to it.
 func (p *Producer) Advance(seq Seq) {
 	p.Last++
 	if p.Ranges == nil {
@@ -140,7 +140,7 @@ func (p *Producer) SeqOf(pos uint64) (Seq, bool) {
 	return 0, false
 }
 
-// Fence refuses every lower epoch of a producer.
+// Fence records a producer's minimum epoch. Packets from a lower epoch are refused.
 type Fence struct {
 	Epoch uint64
 	AtMs  int64

@@ -124,7 +124,7 @@ func (r *Repo) Decode(b []byte) error {
 	return r.Producers.Inline.decodeFields(&d, r.AgeIndexMs)
 }
 
-// HasTakers reports whether a group with a filter by kind has unsettled packets.
+// HasTakers reports whether a group that filters by kind has unsettled packets.
 func (r *Repo) HasTakers() bool { return r.Takers != nil }
 
 // Flags of a repository's record.

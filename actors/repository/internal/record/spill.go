@@ -29,7 +29,7 @@ func (x *ManifestRun) Decode(d *decode.Decoder) bool {
 	return d.Err() == nil && x.Priority < Priorities
 }
 
-// AppendSpill encodes a spill record: the bytes of an entry from an offset on.
+// AppendSpill encodes a spill record, which holds a part of an entry and the offset at which this part starts.
 func AppendSpill(b []byte, offset uint32, data []byte) []byte {
 	return append(AppendU32(b, offset), data...)
 }

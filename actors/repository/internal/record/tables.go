@@ -162,7 +162,7 @@ func SplitPrioritySeq(k []byte) (repo []byte, priority Priority, seq Seq, ok boo
 // LastSeqOf returns the sequence with which a key ends.
 func LastSeqOf(k []byte) Seq { return Seq(binary.BigEndian.Uint64(k[len(k)-8:])) }
 
-// ReadyKeyRepo extracts the repository from the part of a ready index key after the group.
+// ReadyKeyRepo extracts the repository from a key of the ready index. Pass only the part of the key that follows the group.
 func ReadyKeyRepo(id []byte) ([]byte, bool) {
 	if len(id) < 9 {
 		return nil, false

@@ -49,7 +49,7 @@ const (
 // byEnum lists the priorities by their values in the public enum.
 var byEnum = [Priorities]Priority{PriorityNormal, PriorityHigh, PriorityLow}
 
-// PriorityOf converts a value of the public enum. The API refuses unknown values earlier.
+// PriorityOf converts a value of the public enum to a Priority. The API has already refused unknown values.
 func PriorityOf(enum uint8) Priority {
 	if enum >= Priorities {
 		return PriorityNormal

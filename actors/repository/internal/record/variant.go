@@ -12,7 +12,7 @@ const HundredPercent = 10_000
 
 // Variant sends a share of a group's repositories to separate workers. The leader decides which
 // worker gets a lane, and no delivery guarantee depends on that. Only metadata matches are
-// replicated, so that they survive a change of leader: see lane.matchesVariant.
+// replicated, so that they survive a change of leader: see state.Lane.MatchesVariant.
 type Variant struct {
 	// Name is the variant name that the workers announce; empty: the group has no variant.
 	Name string

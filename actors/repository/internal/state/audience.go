@@ -58,14 +58,14 @@ func (s *selection) removeGroup(g *Group) {
 	s.EndWalking(g)
 }
 
-// BeginWalking adds g to s.walking. The list is sorted by id, because a restarted replica does not know the order of the marks.
+// BeginWalking adds g to s.Walking. The list is sorted by id, because a restarted replica does not know the order of the marks.
 func (s *selection) BeginWalking(g *Group) { s.Walking = insertGroup(s.Walking, g) }
 
 func (s *selection) EndWalking(g *Group) {
 	s.Walking = slices.DeleteFunc(s.Walking, func(x *Group) bool { return x == g })
 }
 
-// Filters returns the index of a namespace that has groups with a filter.
+// Filters returns the namespace's filter index. At least one of the namespace's groups must have a filter.
 func (ns *Namespace) Filters() *filterIndex {
 	if ns.Selection.index != nil {
 		return ns.Selection.index
@@ -132,7 +132,7 @@ func (ns *Namespace) AudienceOf(r *Repo) *Audience {
 	return r.audience
 }
 
-// GroupsOfKind returns the audience's groups that filter by kind and take this one, in two lists.
+// GroupsOfKind returns the audience's groups whose kind filter matches the given kind. The result is split into two lists.
 func (a *Audience) GroupsOfKind(kind []byte) (lists [2][]*Group) {
 	for i, x := range [...]*kindIndex{a.Index.Kinds, a.Kinds} {
 		if x != nil {

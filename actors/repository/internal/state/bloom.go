@@ -6,9 +6,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Bloom is a blocked Bloom filter (one cache line per key, after Putze, Sanders and Singler 2007).
-// It grows by adding a segment of twice the size. It only saves point reads: Apply decides the same
-// without it.
+// Bloom is a blocked Bloom filter, which uses one cache line per key (Putze, Sanders and Singler 2007). It grows by
+// adding a segment of twice the size. It only avoids reads, and never changes a decision of Apply.
 type Bloom struct {
 	segments      []bloomSegment
 	firstCapacity int // keys in the first segment
@@ -122,11 +121,11 @@ func (s *bloomSegment) mayContain(h uint64) bool {
 	return true
 }
 
-// KeyFilter rules out keys that are certainly not in one part of the state. It only saves reads:
-// Apply decides the same without it.
+// KeyFilter detects keys that are certainly absent from one part of the state. It only avoids reads, and never
+// changes a decision of Apply.
 type KeyFilter struct {
 	Bloom    *Bloom // the keys that this process added or loaded; nil: dropped to save memory
-	Complete bool   // bloom has all keys; otherwise any key may exist
+	Complete bool   // true if Bloom contains all keys; otherwise any key may exist
 }
 
 // MayContain reports whether the key may exist, so that the state must be read.
@@ -139,9 +138,9 @@ func (s *KeyFilter) Bytes() int {
 	return s.Bloom.Bytes()
 }
 
-// LimitFilterMemory drops filters until the others fit into MaxFilterBytes: the repository filter
-// if it takes more than half, then the id filters, oldest first. Keys without a filter are looked
-// up in the state.
+// LimitFilterMemory drops filters until the remaining filters fit into MaxFilterBytes. First it drops the repository
+// filter, if this filter uses more than half of the limit. Then it drops the id filters, oldest first. Keys without a
+// filter are looked up in the state.
 func (st *Partition) LimitFilterMemory() {
 	if st.RepoFilter.Bytes() > st.MaxFilterBytes/2 {
 		st.RepoFilter = KeyFilter{}

@@ -36,8 +36,8 @@ func (x *DeadLetter) Cursor() []byte {
 	return record.AppendU64(record.AppendRepo([]byte(nil), x.Repo), uint64(x.Seq))
 }
 
-// DeadRange returns the key range of the dead letters under prefix. If given, repo limits it to one
-// repository, and the cursor after is its exclusive start.
+// DeadRange returns the key range of the dead letters that have the given key prefix. If a repository is given, the
+// range covers only that repository. If the last argument holds a cursor, the range starts after that cursor.
 func DeadRange(prefix, repo, after []byte) (lower, upper []byte) {
 	lower, upper = bytes.Clone(prefix), storage.PrefixEnd(prefix)
 	if len(repo) > 0 {

@@ -72,13 +72,13 @@ func (s *KindSpan) AddValue(seq record.Seq, c Comparison, raw []byte) {
 // KindFindings says which stored packets a group takes. It is sorted by repository and priority.
 type KindFindings []KindSpan
 
-// KindSpan covers all stored packets of a priority in (low, high].
+// KindSpan covers all stored packets of a priority in (Low, High].
 type KindSpan struct {
 	Repo      string
 	Priority  record.Priority
 	Low, High record.Seq
 	Taken     []record.Seq // sorted
-	Values    []FoundValue // only in a comparison: the value of each packet in the taken list
+	Values    []FoundValue // the value of each packet in Taken; set only in a comparison
 }
 
 func (s *KindSpan) Takes(seq record.Seq) bool {

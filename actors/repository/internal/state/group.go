@@ -48,9 +48,9 @@ func (g *Group) IsDormant() bool {
 	return g.Backfill != nil && len(g.Backfill) == 0 && g.CanBeDormant()
 }
 
-// CanBeDormant reports whether a publish may skip the group's lanes. A group with a late start, a
-// filter or a variant match must write lane records, and a group with a time to live finds expired
-// packets through its ready index.
+// CanBeDormant reports whether a publish may skip the group's lanes. It returns false if the group has a late start,
+// a filter or a variant match, because these need lane records. It also returns false if the group has a time to
+// live, because expired packets are found through the ready index.
 func (g *Group) CanBeDormant() bool {
 	return g.Cfg.Start == record.StartEarliest && !g.IsFiltered() && g.Cfg.Variant.MatchName == "" && g.Cfg.TimeToLiveMs == 0
 }
@@ -65,8 +65,8 @@ func (g *Group) NeedsBackfill() bool {
 	return g.Backfill != nil && (len(g.Backfill) > 0 || g.Cfg.TimeToLiveMs != 0 || g.Cfg.Start == record.StartTime)
 }
 
-// HasCounted reports whether a waiting packet of the entry at index is included in the group's
-// waiting count.
+// HasCounted reports whether the group's waiting count includes a waiting packet. The last argument is the index of
+// the packet's entry.
 func (g *Group) HasCounted(repo string, priority record.Priority, seq record.Seq, index uint64) bool {
 	return g.Backfill == nil || g.Cfg.Start != record.StartTime || index > g.StartCount.Until || g.countReached(repo, priority, seq)
 }
@@ -108,8 +108,8 @@ func (g *Group) IsCountFinal() bool {
 	return !g.IsWalking() && (g.Cfg.Start != record.StartTime || g.Backfill == nil)
 }
 
-// CursorsDecide reports whether the packets that the group passes in a repository are deleted exactly
-// if all other cursors are past them too.
+// CursorsDecide reports whether the cursors alone decide when a repository's packets are deleted. If so, a packet
+// that this group has passed is deleted as soon as all other groups' cursors have passed it too.
 func (g *Group) CursorsDecide(r *Repo) bool {
 	return !g.ByKind() && !r.HasTakers() && g.Namespace.Limits.KeepMs == 0 && g.Namespace.HeldFromMs(r) == notHeld
 }

@@ -73,8 +73,8 @@ func (st *Partition) peekGroup(slot *GroupSlot, copies map[namespace.ID]*Namespa
 	return ns.Groups[at]
 }
 
-// BusyGroups yields the groups that need maintenance in the busy namespaces, by namespace and id. It
-// shows the changes of the current entry only for groups that it has set or dropped.
+// BusyGroups yields the groups of the busy namespaces that need maintenance, sorted by namespace and id. Changes by
+// the current entry are visible only for groups that the entry has set or dropped.
 func (st *Partition) BusyGroups() iter.Seq[*Group] {
 	return func(yield func(*Group) bool) {
 		for _, ns := range st.Overview.Busy {
@@ -144,8 +144,8 @@ func (st *Partition) groupsTaking(r *Repo, kind []byte) []*Group {
 	return slices.Concat(a.ByCursor, byKind[0], byKind[1])
 }
 
-// LanesPastGroupTTL lists at most limit lanes that have been ready for longer than the group's time
-// to live.
+// LanesPastGroupTTL lists the lanes that have been ready for longer than the group's time to live, up to the given
+// limit.
 func (st *Partition) LanesPastGroupTTL(g *Group, now int64, limit int) (names [][]byte, err error) {
 	for priority := range record.Priority(record.Priorities) {
 		prefix := append(record.AppendU32(bytes.Clone(st.Keys.Table(record.TableReady)), uint32(g.Cfg.ID)), byte(priority))

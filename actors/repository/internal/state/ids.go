@@ -18,7 +18,7 @@ func (st *Partition) BucketExpired(b *DedupBucket, now int64) bool {
 	return max(b.EndMs+int64(st.DefaultNamespace.Limits.DedupWindowMs), b.UntilMs) <= now
 }
 
-// DedupWindowMs returns the dedup window of a repository's namespace, or 0 if that is unknown.
+// DedupWindowMs returns the dedup window of a repository's namespace, or 0 if the namespace is unknown.
 func (st *Partition) DedupWindowMs(repo string) int64 {
 	if ns := st.Namespace(namespace.Of(repo)); ns != nil {
 		return int64(ns.Limits.DedupWindowMs)
@@ -26,9 +26,9 @@ func (st *Partition) DedupWindowMs(repo string) int64 {
 	return 0
 }
 
-// FindID recognises a duplicate: it looks a packet id up in the buckets, newest first. An id older
-// than the dedup window is not found even if its bucket still exists, unless a result has extended
-// the id (see extendID) or its packet still waits (see findWaitingID). now is not before the log time.
+// FindID detects a duplicate by searching the buckets for a packet id, newest bucket first. An id older than the
+// dedup window is found only if a result has extended it (Machine.extendID) or its packet still waits
+// (findWaitingID). The given time must not be earlier than the log time.
 func (st *Partition) FindID(repo string, id []byte, now int64) (newest record.ID, found bool, err error) {
 	ns := st.Namespace(namespace.Of(repo))
 	if ns == nil {
@@ -172,7 +172,7 @@ type WaitCheck struct {
 	Redriven []record.Seq // the first sequences of the redriven packets, sorted
 }
 
-// Waits reports whether the packet that was published under seq waits, or a redriven copy of it.
+// Waits reports whether a packet or a redriven copy of it is waiting. seq is the packet's original sequence.
 func (w *WaitCheck) Waits(seq record.Seq) (bool, error) {
 	x, priority, err := w.State.FindPublished(w.R, seq)
 	if err != nil {
@@ -188,8 +188,8 @@ func (w *WaitCheck) Waits(seq record.Seq) (bool, error) {
 	return found, err
 }
 
-// ListRedriven fills w.redriven once, with the first MaxRedrivenSearched packets of each lane and
-// priority. Results and lookups follow a redrive no further either.
+// ListRedriven fills w.Redriven on its first call. It lists at most MaxRedrivenSearched packets for each lane and
+// priority. The same limit applies when results and lookups search for a redriven packet.
 func (w *WaitCheck) ListRedriven() error {
 	if w.Listed {
 		return nil

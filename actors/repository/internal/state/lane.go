@@ -43,7 +43,7 @@ func (l *Lane) ExemptionMs(priority record.Priority, seq record.Seq) int64 {
 func (l *Lane) IsHalted() bool { return l.BlockedSeq != 0 || l.ParkThrough != 0 }
 
 // BackoffEndMs returns the end of the lane's back-off. A back-off stops all priorities of the lane,
-// because order is promised.
+// so that the packets stay in order.
 func (l *Lane) BackoffEndMs() (ms int64) {
 	for k := range l.Heads {
 		ms = max(ms, l.Heads[k].NotBeforeMs)

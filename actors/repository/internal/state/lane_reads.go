@@ -18,7 +18,7 @@ func (st *Partition) LoadLane(g *Group, r *Repo) (*Lane, error) {
 	return l, err
 }
 
-// LoadRepoLane returns a repository and the group's lane of it.
+// LoadRepoLane returns a repository and the group's lane for that repository.
 func (st *Partition) LoadRepoLane(g *Group, name []byte) (r *Repo, l *Lane, err error) {
 	if r, err = st.LoadRepo(name); err == nil {
 		l, err = st.LoadLane(g, r)
@@ -52,7 +52,7 @@ func (st *Partition) CachedLane(g *Group, r *Repo) (*Lane, error) {
 
 // InitCursors sets the cursors of a lane without a record. With StartLatest nothing waits, because
 // the first packet after the start creates a record. With StartEarliest all retained packets wait.
-// A group with a filter is like one with StartLatest: see startFiltered.
+// A group that has a filter is treated as if it had StartLatest: see startFiltered.
 func (st *Partition) InitCursors(g *Group, r *Repo, l *Lane) error {
 	for priority := range record.Priority(record.Priorities) {
 		s := &r.Priorities[priority]
@@ -90,9 +90,9 @@ func (st *Partition) initCursorsAtTime(g *Group, r *Repo, l *Lane) error {
 	return nil
 }
 
-// CursorBeforeTime returns a cursor above which are exactly the priority's retained packets
-// accepted at or after atMs. If there are none, that is the priority's last sequence. The priority
-// must have retained packets. It takes one seek if all are older, and a binary search otherwise.
+// CursorBeforeTime returns a cursor that separates a priority's retained packets: those accepted at or after atMs are
+// above the cursor. If all packets are older, it returns the priority's last sequence after one seek. Otherwise it
+// uses a binary search. The priority must have retained packets.
 func (st *Partition) CursorBeforeTime(r *Repo, priority record.Priority, atMs int64) (record.Seq, error) {
 	s := &r.Priorities[priority]
 	// Retained packets below low are older than atMs; those from high on are not.
@@ -116,8 +116,8 @@ func (st *Partition) CursorBeforeTime(r *Repo, priority record.Priority, atMs in
 	return low - 1, nil
 }
 
-// ProbeRun reads the run that holds seq, or else the next run, or nil. The result is valid until
-// the next call.
+// ProbeRun returns the run that holds seq, or else the next run. It returns nil if neither exists. The result is
+// valid until the next call.
 func (st *Partition) ProbeRun(r *Repo, priority record.Priority, seq record.Seq) (x *record.Run, err error) {
 	if ok, err := r.Inline.Find(priority, seq, &st.probedRun); ok || err != nil {
 		return &st.probedRun, st.CorruptRepoError(r, err)

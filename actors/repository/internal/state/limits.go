@@ -73,7 +73,7 @@ func (g *Group) Allowance(now int64) Allowance {
 	return a
 }
 
-// leaseReportMs is how long the home counts the leases that a partition has reported beyond its share.
+// leaseReportMs is how long the home partition counts the leases that a partition has reported beyond its share.
 const leaseReportMs = record.Minute
 
 // ReportedUse returns the usage that a partition has reported, without the expired amounts. Reports expire

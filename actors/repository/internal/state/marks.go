@@ -95,7 +95,7 @@ func (st *Partition) waitsAfterMarks(r *Repo, priority record.Priority, p *recor
 	return false, skipped, nil
 }
 
-// SeekFloor returns a cursor above which are exactly the stored packets that a seek delivers.
+// SeekFloor returns the target cursor of a seek. The seek delivers all stored packets above this cursor, and no others.
 func (st *Partition) SeekFloor(r *Repo, priority record.Priority, x *record.Mark) (record.Seq, error) {
 	switch s := &r.Priorities[priority]; {
 	case s.Count == 0:
@@ -106,9 +106,9 @@ func (st *Partition) SeekFloor(r *Repo, priority record.Priority, x *record.Mark
 	return st.CursorBeforeTime(r, priority, x.AtMs)
 }
 
-// ListNewest returns the last stored packets of a priority in (low, high], in order: at most limit,
-// and none only if there are none. Runs can be read only forwards, and sequences may have large gaps,
-// so it bisects until the range holds at most limit sequences.
+// ListNewest returns a priority's last stored packets in (low, high], in order and up to the given limit. The result
+// is empty only if the range has no packets. It bisects the range until the number of sequences is within the limit,
+// because runs can be read only forwards and sequences may have large gaps.
 func (st *Partition) ListNewest(r *Repo, priority record.Priority, low, high record.Seq, limit int) ([]record.Packet, error) {
 	high = min(high, r.Priorities[priority].Last)
 	for at := high - min(high, record.Seq(limit)); low < high && high-low > record.Seq(limit); at = low + (high-low)/2 {
@@ -125,8 +125,8 @@ func (st *Partition) ListNewest(r *Repo, priority record.Priority, low, high rec
 	return st.ListStored(r, priority, low, high, limit)
 }
 
-// ReposToWalk returns the next limit repositories that the group's walk has not finished, or fewer at
-// its end.
+// ReposToWalk returns the next repositories that the group's walk has not finished. It returns fewer than the given
+// limit only at the end of the walk.
 func (st *Partition) ReposToWalk(g *Group, limit int) (names []string, err error) {
 	table := CloneKey(st.Keys.Table(record.TableRepo))
 	next := table
@@ -195,8 +195,8 @@ func SkipCauseOf(k record.MarkKind) SkipCause {
 // IsWalking reports whether the group has a mark that has not reached all repositories.
 func (g *Group) IsWalking() bool { return g.Walk != nil && len(g.Walk.Pending) > 0 }
 
-// MarksFor returns the marks that have still to move the group's lane of a repository. Such a lane
-// is not granted.
+// MarksFor returns the marks that have not yet moved the group's lane for a repository. The lane is not granted while
+// there are such marks.
 func (g *Group) MarksFor(repo string) []record.Mark {
 	if !g.IsWalking() {
 		return nil
@@ -240,9 +240,9 @@ func (g *Group) HeldFromMs(repo string) int64 {
 	return at
 }
 
-// HeldFromMs returns the time from which a repository's packets must stay stored, because a seek may
-// make them wait again. A group's later marks do not hold the packets that its own walk passes:
-// otherwise a seek would undo the purge before it.
+// HeldFromMs returns the time from which a repository's packets must stay stored, because a seek may queue them
+// again. Packets that a group's current walk passes are not kept for that group's later marks, because a seek would
+// then undo an earlier purge.
 func (ns *Namespace) HeldFromMs(r *Repo) int64 {
 	at := int64(notHeld)
 	for _, g := range ns.Selection.Walking {
@@ -253,8 +253,8 @@ func (ns *Namespace) HeldFromMs(r *Repo) int64 {
 	return at
 }
 
-// NextWalking returns the group with a pending mark whose id follows after. After the last such group
-// comes the first.
+// NextWalking returns the next group that has a pending mark, in id order after the given id. After the last such
+// group, it wraps around to the first.
 func (st *Partition) NextWalking(after record.GroupID) (next *Group) {
 	for g := range st.BusyGroups() {
 		if g.IsWalking() && (next == nil || g.Cfg.ID-after-1 < next.Cfg.ID-after-1) {

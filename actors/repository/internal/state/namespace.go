@@ -2,21 +2,21 @@ package state
 
 import "github.com/waystation/waystation/actors/repository/internal/record"
 
-// Namespace is a namespace's state in one partition. Its repositories, groups and producers are
-// in the same tables as those of all others, under stored names (see package namespace).
+// Namespace is a namespace's state in one partition. All namespaces share the same tables for their repositories,
+// groups and producers. The keys use stored names (see package namespace).
 //
 // Between entries an idle namespace may be packed and later expanded as new objects: see
 // namespace_cache.go. So nothing may keep a pointer to it, or to its groups, from one entry to the next.
 type Namespace struct {
 	record.Namespace
-	Limits record.Limits // cfg.Limits, completed with the cluster's values
+	Limits record.Limits // Cfg.Limits, completed with the cluster's values
 	Groups []*Group      // sorted by id
 	groupSummary
 	Selection     selection
 	Indexed       indexedNamespace
-	DeletedGroups int // how many of st.DeletedGroups belong to it
+	DeletedGroups int // the number of this namespace's groups in Partition.DeletedGroups
 	Dirty         bool
-	queued        bool // it is in NamespaceCache.queue
+	queued        bool // true while the namespace is in NamespaceCache.queue
 	referenced    bool // it was used since it entered the queue
 }
 

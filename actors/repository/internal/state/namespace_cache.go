@@ -7,10 +7,10 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// NamespaceCache holds all namespaces except the default one. A namespace with one group takes about
-// a kilobyte as objects, in every partition, and most of ten thousand are idle. So an idle namespace
-// is packed: only its record and those of its groups are kept. Expanding it reads no state and cannot
-// fail, and no decision depends on which namespaces are packed.
+// NamespaceCache holds all namespaces except the default one. A decoded namespace with one group uses about a
+// kilobyte in every partition, and there may be ten thousand mostly idle namespaces. So an idle namespace is packed:
+// only its encoded record and its groups' records are kept. Expanding it reads no state and cannot fail. No decision
+// depends on which namespaces are packed.
 type NamespaceCache struct {
 	All      []NamespaceSlot // sorted by id
 	Expanded map[namespace.ID]*Namespace
@@ -22,7 +22,7 @@ type NamespaceCache struct {
 
 type NamespaceSlot struct {
 	ID namespace.ID
-	// What MaxFilteredTakers and isQuiet returned when the namespace was packed.
+	// These fields hold the results of MaxFilteredTakers and isQuiet from the time when the namespace was packed.
 	FilteredTakers uint16
 	Quiet          bool
 	// Packed is the namespace's record followed by those of its groups, each with its length. It is

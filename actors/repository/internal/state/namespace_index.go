@@ -16,11 +16,11 @@ type namespaceIndex struct {
 	// ByActive[n] counts the namespaces with n+1 active groups that have no filter. Its last element
 	// is not 0.
 	ByActive []int
-	// Busy holds the namespaces that the leader checks at each tick, by id: see isBusy.
+	// Busy holds the namespaces that the leader checks at each tick, sorted by id: see isBusy.
 	Busy []*Namespace
-	// Retention holds the namespaces that have an age index of their own, the first one due first.
+	// Retention holds the namespaces that have their own age index, sorted by due time.
 	Retention []RetentionDue
-	// Limited holds the namespaces with Limits.DiskBytes, in order.
+	// Limited is the sorted list of the namespaces that have Limits.DiskBytes set.
 	Limited []namespace.ID
 }
 
@@ -76,7 +76,7 @@ func (x *namespaceIndex) SetBusy(ns *Namespace, busy bool) {
 	}
 }
 
-// DueMs returns the namespace's time in namespaceIndex.retention, or 0 if it does not belong there.
+// DueMs returns the namespace's time in namespaceIndex.Retention, or 0 if it does not belong there.
 func (ns *Namespace) DueMs() int64 {
 	if ns.OldestMs == 0 || ns.IsDropped() {
 		return 0
@@ -84,7 +84,7 @@ func (ns *Namespace) DueMs() int64 {
 	return ns.OldestMs + int64(ns.Limits.RetentionMs)
 }
 
-// RetentionIsDue reports whether a namespace other than the default one needs a sweep at now.
+// RetentionIsDue reports whether a namespace other than the default one needs a sweep at the given time.
 func (x *namespaceIndex) RetentionIsDue(now int64) bool {
 	return len(x.Retention) > 0 && x.Retention[0].AtMs <= now
 }

@@ -104,8 +104,8 @@ func (st *Partition) Unpack(packed []byte, withGroups bool) *Namespace {
 	return ns
 }
 
-// OtherNamespaces yields all namespaces except the default one by id, dropped ones included. It
-// expands none: for a packed namespace it yields a read-only copy without groups.
+// OtherNamespaces yields all namespaces except the default one, in id order. Dropped namespaces are included. For a
+// packed namespace it yields a read-only copy without groups, so that the namespace stays packed.
 func (st *Partition) OtherNamespaces() iter.Seq[*Namespace] {
 	return func(yield func(*Namespace) bool) {
 		for i := range st.Namespaces.All {
@@ -116,7 +116,7 @@ func (st *Partition) OtherNamespaces() iter.Seq[*Namespace] {
 	}
 }
 
-// PeekNamespace returns the namespace at an index of NamespaceCache.all, without expanding it.
+// PeekNamespace returns the namespace at an index of NamespaceCache.All, without expanding it.
 func (st *Partition) PeekNamespace(at int, withGroups bool) *Namespace {
 	slot := &st.Namespaces.All[at]
 	if slot.Packed == "" {
@@ -140,7 +140,7 @@ func (g *Group) isQuiet() bool {
 }
 
 // GroupsToReport yields the groups of the default namespace, and of the namespaces that are not quiet.
-// Every scrape of the metrics comes here, so it decodes no quiet namespace, and expands none.
+// It never decodes a quiet namespace or expands a packed one, because it runs at every scrape of the metrics.
 func (st *Partition) GroupsToReport() iter.Seq[*Group] {
 	return func(yield func(*Group) bool) {
 		all := func(ns *Namespace) bool {
@@ -160,8 +160,8 @@ func (st *Partition) GroupsToReport() iter.Seq[*Group] {
 	}
 }
 
-// KeptDue returns the namespace whose kept packets have been due for the longest time. It counts in
-// whole seconds: under load some packet is due in every millisecond, and each would get its own command.
+// KeptDue returns the namespace whose kept packets have been due for deletion for the longest time. It rounds to
+// whole seconds, because otherwise a busy partition would need a new command every millisecond.
 func (st *Partition) KeptDue(now int64) (id namespace.ID, due bool) {
 	if len(st.KeptQueue) == 0 || st.KeptQueue[0].AtMs > now-now%record.Second {
 		return 0, false
@@ -169,8 +169,8 @@ func (st *Partition) KeptDue(now int64) (id namespace.ID, due bool) {
 	return st.KeptQueue[0].ID, true
 }
 
-// OverRetentionBytes reports whether the partition exceeds Config.RetentionBytes. Dropped namespaces
-// do not count: their packets are about to go, and must not cost others theirs.
+// OverRetentionBytes reports whether the partition exceeds Config.RetentionBytes. It ignores dropped namespaces,
+// because their packets will soon be deleted and must not cause other namespaces to lose packets.
 func (st *Partition) OverRetentionBytes() bool {
 	return st.Cfg.RetentionBytes > 0 && st.Stats.Bytes+st.Overview.Bytes-st.Overview.DroppedBytes > st.Cfg.RetentionBytes
 }

@@ -29,7 +29,7 @@ func (st *Partition) LoadValued(g *Group, r *Repo, l *Lane, priority record.Prio
 	return v, nil
 }
 
-// ListValued returns the records of a lane's packets in (after, UpTo].
+// ListValued returns the records of a lane's packets in (after, upTo].
 func (st *Partition) ListValued(g *Group, r *Repo, l *Lane, priority record.Priority, after, upTo record.Seq) (list []record.Valued, err error) {
 	if l.Valued == 0 || after >= upTo {
 		return nil, nil

@@ -14,7 +14,7 @@ type OpKind uint8
 const (
 	OpSet OpKind = iota
 	OpDelete
-	OpDeleteRange // value is the upper bound, exclusive
+	OpDeleteRange // Value is the upper bound, exclusive
 	// OpSetNew is OpSet for a key that is not in the state. If the key is deleted soon afterwards,
 	// the store can omit both writes.
 	OpSetNew

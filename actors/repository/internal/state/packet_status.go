@@ -43,8 +43,8 @@ type PacketStatus struct {
 // packet by an earlier sequence.
 const MaxRedrivenSearched = 1024
 
-// WaitingStatus changes x if the packet x.Seq waits in the lane, is about to be skipped, or may be of a kind
-// that the group does not take.
+// WaitingStatus updates x in three cases: the packet x.Seq waits in the lane, it is about to be skipped, or the
+// group's filter may reject its kind.
 func (st *Partition) WaitingStatus(g *Group, r *Repo, l *Lane, x *PacketStatus) error {
 	for priority := range record.Priority(record.Priorities) {
 		if l.Redriven[priority] == 0 {

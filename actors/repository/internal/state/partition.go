@@ -29,7 +29,7 @@ type Partition struct {
 	DroppedNamespaces []*Namespace   // their records are still being removed; oldest first
 	Overview          namespaceIndex
 	DeadLetters       uint64                             // of all groups, at the end of the last entry
-	DeadByGroup       map[record.GroupID]HeldDeadLetters // the parts of DeadLetters that are not 0
+	DeadByGroup       map[record.GroupID]HeldDeadLetters // the dead letter count of each group that has dead letters
 	FilteredArrivals  map[record.GroupID]uint64          // the counts for GroupFlow.Arrived; they are not stored, so Apply must not depend on them
 	SettingsIndex     uint64
 	TakersBound       TakersBound
@@ -55,9 +55,9 @@ type Partition struct {
 
 	MaxFilterBytes int // see repository.Options
 
-	// OldestKeptMs holds the first time in each namespace's index of kept packets, if that is not empty.
+	// OldestKeptMs holds the earliest time in each namespace's index of kept packets. Namespaces whose index is empty are omitted.
 	OldestKeptMs map[namespace.ID]int64
-	// KeptQueue holds the same namespaces by the time at which that packet is due, the first one first.
+	// KeptQueue holds the namespaces of OldestKeptMs, sorted by the time at which their oldest kept packet is due for deletion.
 	KeptQueue []RetentionDue
 
 	// Reused buffers:
@@ -65,7 +65,7 @@ type Partition struct {
 	ScratchOwner   RunOwner
 	ListsLane      bool // true during LanePackets, which may reuse ScratchRuns
 	ReadAheadNames []string
-	probedRun      record.Run // for ProbeRun
+	probedRun      record.Run // the buffer for the result of ProbeRun
 	peekedRepo     Repo
 	LastSpilledRun SpilledRun
 	Lower, Upper   []byte

@@ -136,8 +136,8 @@ func (st *Partition) ScanTable(table byte, visit func(k, v []byte) error) error 
 	return ScanChecked(st.Reader.Scan, lower, storage.PrefixEnd(lower), func(k, v []byte) (bool, error) { return true, visit(k, v) })
 }
 
-// UseNearReader sends all reads through one iterator until done is called, if the state supports
-// that.
+// UseNearReader makes all reads share one iterator, if the Reader supports this. Call the returned function to end
+// the sharing.
 func (st *Partition) UseNearReader() (done func()) {
 	base, ok := st.Reader.(NearReader)
 	if !ok {

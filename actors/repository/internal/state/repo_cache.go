@@ -10,8 +10,8 @@ import (
 // the state, so it can be evicted between entries.
 type Repo struct {
 	ID         string
-	FilterHash uint64 // of id, for the repository filter and the record cache
-	tableHash  uint64 // of id, for repoCache.ByName
+	FilterHash uint64 // the hash of ID that is used in the repository filter and the record cache
+	tableHash  uint64 // the hash of ID that is used in repoCache.ByName
 	record.Repo
 	audience *Audience // the cached result of AudienceOf
 
@@ -41,7 +41,7 @@ type groupLane struct {
 // used again before its eviction, and making room for it costs more than loading it again.
 type repoCache struct {
 	ByName   hashtable.Table[Repo]
-	Clock    Repo // sentinel of the list: clock.next is the newest
+	Clock    Repo // sentinel of the list: Clock.Next is the newest
 	lastUsed *Repo
 	MaxRepos int
 	MaxBytes int
@@ -129,9 +129,9 @@ func (c *repoCache) Charge(r *Repo, bytes int) {
 // published is a producer.
 const MaxProducersCached = 64
 
-// Trim evicts repositories until the cache is within its limits. It also clears the cached
-// producers of the last used repository if there are too many. Every repository is the last used
-// one sooner or later.
+// Trim evicts repositories until the cache is within its limits. If the most recently used repository has too many
+// cached producers, Trim clears them too. Checking this one repository is enough, because each repository is
+// eventually the most recently used.
 func (c *repoCache) Trim() {
 	if r := c.lastUsed; r != nil && len(r.Producers.Others) > MaxProducersCached {
 		for _, p := range r.Producers.Others {

@@ -19,8 +19,8 @@ func (st *Partition) LoadRepo(id []byte) (*Repo, error) {
 	return r, err
 }
 
-// findRepo is like LoadRepo, but returns nil if the filter rules a record out. It also returns the
-// name's filter hash.
+// findRepo is like LoadRepo, but returns nil if the Bloom filter shows that the repository has no record. It also
+// returns the name's filter hash.
 func (st *Partition) findRepo(id []byte) (*Repo, uint64, error) {
 	if r := st.Repos.get(id); r != nil {
 		prefetch.Object(r) // the caller will use all of it
@@ -205,5 +205,5 @@ const RecoveryIndexGap = 1 << 40
 // SeqFloor returns the value above which the entry at index assigns sequences. It is 0 before the
 // first recovery or restore, and rises with each one (see RecoveryIndexGap). So no repository
 // reuses a sequence that lost replicas assigned, even a repository that only they knew.
-// meta.FeatureNumbers keeps out builds without this rule.
+// meta.FeatureNumbers excludes builds that lack this rule from the cluster.
 func SeqFloor(index uint64) record.Seq { return record.Seq(index &^ (RecoveryIndexGap - 1)) }

@@ -64,8 +64,8 @@ func (st *Partition) readResult(id record.GroupID, repo []byte, seq record.Seq, 
 	return moved, nil
 }
 
-// LoadCancelRecord returns the cancellation of the packet that has or had a sequence. Its time is 0
-// if there is none.
+// LoadCancelRecord returns a packet's cancellation. seq may be the packet's current sequence or an earlier one. If
+// there is no cancellation, the result's time is 0.
 func (st *Partition) LoadCancelRecord(repo string, seq record.Seq) (c record.Cancellation, err error) {
 	if c, err = st.ReadCancelRecord(repo, seq); err != nil || c.AtMs == 0 || c.Seq == seq {
 		return c, err

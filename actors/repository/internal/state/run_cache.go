@@ -6,10 +6,10 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 )
 
-// RunCache holds the next runs of one lane and priority: every retained run whose last sequence is
-// in [from, to] or, if complete is set, at or above from. Newly published runs are added to a
-// complete cache, so workers that keep up cause no state reads. The cache only mirrors the state,
-// and may be dropped between any two iterations.
+// RunCache holds the next runs of one lane and priority. It contains every retained run whose last sequence is in
+// [From, To]. If Complete is set, the range has no upper bound. Newly published runs are added to a complete cache,
+// so workers that keep up cause no state reads. The cache only mirrors the state, and may be dropped between any two
+// iterations.
 type RunCache struct {
 	Runs     []record.Run
 	From, To record.Seq
@@ -73,7 +73,7 @@ func (w *RunCache) search(from record.Seq) int {
 	return sort.Search(len(w.Runs), func(i int) bool { return w.Runs[i].Last() >= from })
 }
 
-// AddInline adds a priority's inline runs above w.to.
+// AddInline adds a priority's inline runs above w.To.
 func (w *RunCache) AddInline(l *record.InlineRuns, priority record.Priority) error {
 	before := *w
 	err := l.Each(func(x *record.InlineRun) bool {
@@ -90,5 +90,5 @@ func (w *RunCache) AddInline(l *record.InlineRuns, priority record.Priority) err
 	return err
 }
 
-// PacketsPerRecord is how many packets of a run take about as long to decode as one record takes to read.
+// PacketsPerRecord compares two costs: decoding this many packets of a run takes about as long as reading one record.
 const PacketsPerRecord = 32

@@ -2,8 +2,8 @@ package state
 
 import "github.com/waystation/waystation/actors/repository/internal/record"
 
-// RunIterator visits the runs of one priority in order. Only one may be in use at a time, apart
-// from the sweep's. Between two steps the caller may delete runs that were already visited.
+// RunIterator visits the runs of one priority in order. Only one iterator may be in use at a time, not counting the
+// sweep's iterator. Between two steps the caller may delete runs that were already visited.
 type RunIterator struct {
 	State    *Partition
 	R        *Repo
@@ -14,8 +14,8 @@ type RunIterator struct {
 	PerScan  int // a scan stops once it has read this many packets
 }
 
-// IterateRuns starts at the run that holds from, or else at the next run. It uses the run cache of
-// lane l if it can; l may be nil.
+// IterateRuns returns an iterator that starts at the run containing the given sequence, or else at the next run. It
+// uses the lane's run cache if possible. The lane may be nil.
 func (st *Partition) IterateRuns(r *Repo, l *Lane, priority record.Priority, from record.Seq) RunIterator {
 	w := RunIterator{State: st, R: r, Priority: priority, Cache: &st.ScratchRuns, PerScan: PacketsPerScan}
 	if l != nil && l.CachesRuns {
@@ -85,7 +85,7 @@ func (w *RunIterator) Next() (*record.Run, error) {
 	return &w.Cache.Runs[w.at-1], nil
 }
 
-// fillRunCache appends the next few runs above w.to to w.
+// fillRunCache appends the next few runs above w.To to w.
 func (st *Partition) fillRunCache(w *RunCache, r *Repo, priority record.Priority, perScan int) error {
 	if before := w.Packets; r.Inline.N > 0 {
 		if err := w.AddInline(&r.Inline, priority); err != nil {
@@ -153,8 +153,8 @@ func (st *Partition) readSingleRun(w *RunCache, r *Repo, priority record.Priorit
 	return true, nil
 }
 
-// SetRunBounds sets st.Lower and st.Upper to the key range of a priority's runs from the sequence
-// from on.
+// SetRunBounds sets st.Lower and st.Upper to the key range of a priority's runs. The range starts at the given
+// sequence.
 func (st *Partition) SetRunBounds(repo string, priority record.Priority, from record.Seq) {
 	st.Lower = append(st.Lower[:0], st.Keys.Run(repo, priority, from)...)
 	st.Upper = append(st.Upper[:0], st.Lower[:len(st.Lower)-8]...)

@@ -31,13 +31,13 @@ func (st *Partition) EachManifestRun(index uint64, visit func(r *Repo, x record.
 	return nil
 }
 
-// SpillRange is the bytes [from, to) of an entry that one spill record holds.
+// SpillRange identifies the bytes [From, To) of an entry. One spill record holds these bytes.
 type SpillRange struct {
 	Index    uint64
 	Base     uint32
 	Kind     byte
 	From, To uint32
-	Packets  []record.RunPacket // the run's packets, if kind is record.SpillRun
+	Packets  []record.RunPacket // the run's packets, if Kind is record.SpillRun
 }
 
 // SpillSearch finds the ranges of an entry that the state still refers to.

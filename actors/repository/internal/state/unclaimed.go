@@ -10,7 +10,7 @@ import (
 )
 
 // An entry may examine EvictionsPerEntry stored packets, and EvictionsPerPacket more for each packet
-// that it publishes. If that is not enough, the packet is refused, and its next attempt continues.
+// that it publishes. If that is not enough, the packet is refused, and the search continues when the packet is resent.
 const (
 	EvictionsPerEntry  = 4096
 	EvictionsPerPacket = 4
@@ -25,7 +25,7 @@ type claims struct {
 	Low      record.Seq // all packets above it wait
 }
 
-// ClaimsAbove returns the claims on the packets above from.
+// ClaimsAbove returns a value that tells which packets above the given sequence still wait in a lane.
 func (st *Partition) ClaimsAbove(r *Repo, priority record.Priority, from record.Seq) (claims, error) {
 	low, err := st.LowestOtherCursor(nil, r, priority, from)
 	return claims{st, r, priority, low}, err
@@ -69,9 +69,9 @@ func (b *laggardHints) set(r *Repo, g record.GroupID) {
 	(*b)[r.FilterHash%laggardHintCount] = g
 }
 
-// LowestOtherCursor returns the lowest cursor of a priority among the groups other than g that
-// take all packets of the repository. It may stop at any cursor at or below from. It checks the
-// hinted laggard first, which usually makes loading the other lanes unnecessary.
+// LowestOtherCursor returns a priority's lowest cursor among the groups that take all packets of the repository. It
+// ignores g. It may return early when it finds a cursor <= from. It first checks the group in laggardHints, so that
+// the other lanes usually need not be loaded.
 func (st *Partition) LowestOtherCursor(g *Group, r *Repo, priority record.Priority, from record.Seq) (record.Seq, error) {
 	groups := st.CursorGroupsOf(r)
 	low, n := record.Seq(math.MaxUint64), len(groups)
@@ -127,9 +127,9 @@ type Eviction struct {
 }
 
 type priorityEviction struct {
-	claims claims        // its st is nil until the first search
+	claims claims        // claims.st is nil until the first search
 	After  record.Seq    // the stored packets up to here are claimed or chosen
-	next   record.Packet // the first unclaimed packet above after, if it was found
+	next   record.Packet // the first unclaimed packet with a sequence > After, if one was found
 	ended  bool          // there is none
 	Chosen []record.Seq
 }
@@ -181,8 +181,8 @@ func (e *Eviction) search(priority record.Priority) (err error) {
 	return nil
 }
 
-// ChooseOldest chooses the oldest unclaimed packet. It returns false if there is none, or if it may
-// not examine enough packets to know.
+// ChooseOldest chooses the oldest unclaimed packet. It returns false if there is none, or if it first reaches the
+// limit on examined packets.
 func (e *Eviction) ChooseOldest() (bool, error) {
 	var oldest *priorityEviction
 	for priority := range record.Priority(record.Priorities) {
@@ -212,7 +212,7 @@ const (
 	MaxKeptPerRange = 64
 	// HeldRecheckMs is the time after which packets that a seek holds are examined again.
 	HeldRecheckMs = record.Second
-	// KeptAgePrefix is the length of a key of the index up to its time.
+	// KeptAgePrefix is the number of bytes that precede the time in a key of the index of kept packets.
 	KeptAgePrefix = 3 + 4
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// ListRedriven returns at most limit redriven packets of one lane and priority with sequences above
-// after.
+// ListRedriven returns the redriven packets of one lane and priority that follow the given sequence, up to the given
+// limit.
 func (st *Partition) ListRedriven(g *Group, r *Repo, priority record.Priority, after record.Seq, limit int) (list []record.Redriven, err error) {
 	lower := bytes.Clone(st.Keys.Redriven(g.Cfg.ID, r.ID, priority, after+1))
 	upper := storage.PrefixEnd(lower[:len(lower)-8])
@@ -34,8 +34,8 @@ func (st *Partition) LoadRedriven(g *Group, r *Repo, priority record.Priority, s
 	return &list[0], nil
 }
 
-// NextWaiting returns the lane's first waiting packet of a priority above after, published or
-// redriven. Its sequence is 0 if there is none.
+// NextWaiting returns the lane's first waiting packet of a priority that follows the given sequence. The packet may
+// be published or redriven. The result's sequence is 0 if there is no such packet.
 func (st *Partition) NextWaiting(g *Group, r *Repo, l *Lane, priority record.Priority, after record.Seq) (record.Packet, error) {
 	h, err := st.PublishedAfter(g, r, l, priority, after)
 	if err != nil || l.Redriven[priority] == 0 {
@@ -48,8 +48,8 @@ func (st *Partition) NextWaiting(g *Group, r *Repo, l *Lane, priority record.Pri
 	return list[0].Packet(), nil
 }
 
-// ListWaiting returns at most limit waiting packets of one lane and priority with sequences in
-// (after, UpTo], published and redriven ones merged.
+// ListWaiting returns the waiting packets of one lane and priority in (after, upTo], up to the given limit. The list
+// includes both published and redriven packets.
 func (st *Partition) ListWaiting(g *Group, r *Repo, l *Lane, priority record.Priority, after, upTo record.Seq, limit int) (list []record.Packet, err error) {
 	var redriven []record.Redriven
 	if n := min(limit, int(l.Redriven[priority])); n > 0 {
@@ -97,7 +97,7 @@ func (st *Partition) eachPacket(r *Repo, l *Lane, priority record.Priority, afte
 	}
 }
 
-// listTaken returns at most limit packets with sequences in (after, UpTo] that have a record.
+// listTaken returns the lane's packets in (after, upTo] from the table of taken packets, up to the given limit.
 func (st *Partition) listTaken(g *Group, r *Repo, l *Lane, priority record.Priority, after, upTo record.Seq, limit int) (list []record.Packet, err error) {
 	if limit = int(min(uint64(limit), l.Taken[priority])); limit == 0 || after >= upTo {
 		return nil, nil
@@ -120,12 +120,12 @@ func (st *Partition) listTaken(g *Group, r *Repo, l *Lane, priority record.Prior
 	return list, err
 }
 
-// ListStored returns at most limit stored packets of a priority with sequences in (after, UpTo].
+// ListStored returns a priority's stored packets in (after, upTo], up to the given limit.
 func (st *Partition) ListStored(r *Repo, priority record.Priority, after, upTo record.Seq, limit int) ([]record.Packet, error) {
 	return st.listStoredBy(r, priority, after, upTo, limit, PacketsPerScan)
 }
 
-// listStoredBy is like ListStored, but each scan stops once it has read PerScan packets.
+// listStoredBy is like ListStored, but each scan stops once it has read perScan packets.
 func (st *Partition) listStoredBy(r *Repo, priority record.Priority, after, upTo record.Seq, limit, perScan int) (list []record.Packet, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {
@@ -146,7 +146,7 @@ func (st *Partition) listStoredBy(r *Repo, priority record.Priority, after, upTo
 	return list, nil
 }
 
-// ListPublished returns at most limit of a lane's published packets with sequences in (after, UpTo].
+// ListPublished returns a lane's published packets in (after, upTo], up to the given limit.
 func (st *Partition) ListPublished(g *Group, r *Repo, l *Lane, priority record.Priority, after, upTo record.Seq, limit int) ([]record.Packet, error) {
 	if l.ByKind {
 		return st.listTaken(g, r, l, priority, after, upTo, limit)
@@ -191,13 +191,13 @@ func (st *Partition) LoadLaneAndWaits(g *Group, r *Repo, priority record.Priorit
 	return l, waits, err
 }
 
-// HasStored reports whether a priority has a stored packet in (after, UpTo].
+// HasStored reports whether a priority has a stored packet in (after, upTo].
 func (st *Partition) HasStored(r *Repo, priority record.Priority, after, upTo record.Seq) (bool, error) {
 	list, err := st.ListStored(r, priority, after, upTo, 1)
 	return len(list) > 0, err
 }
 
-// FindPublished returns the retained packet with a sequence. Its sequence is 0 if there is none.
+// FindPublished returns the retained packet that has the given sequence. The result's sequence is 0 if there is no such packet.
 func (st *Partition) FindPublished(r *Repo, seq record.Seq) (record.Packet, record.Priority, error) {
 	for priority := range record.Priority(record.Priorities) {
 		if s := &r.Priorities[priority]; s.Count == 0 || seq < s.First || seq > s.Last {
@@ -232,7 +232,7 @@ func (st *Partition) PublishedWaits(r *Repo, priority record.Priority, x *record
 // IsSparse reports whether the lane may exclude some of the stored packets above its cursor.
 func (l *Lane) IsSparse(priority record.Priority) bool { return l.ByKind || l.Gaps[priority] > 0 }
 
-// ListGaps returns the lane's gaps that overlap [from, UpTo], up to the given limit.
+// ListGaps returns the lane's gaps that overlap [from, upTo], up to the given limit.
 func (st *Partition) ListGaps(g *Group, r *Repo, l *Lane, priority record.Priority, from, upTo record.Seq, limit int) (list []record.Gap, err error) {
 	if limit = min(limit, int(l.Gaps[priority])); limit == 0 {
 		return nil, nil

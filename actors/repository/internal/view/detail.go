@@ -196,8 +196,8 @@ func (m *View) countWaiting(c *LaneCount, priority record.Priority, limit int) e
 	for i := range inline.Runs {
 		c.Waiting += uint64(inline.Runs[i].IndexAbove(to))
 	}
-	// One scan for the whole step: a RunIterator would open one for every few packets, which costs
-	// far more than counting them.
+	// Use one scan for the whole step. A RunIterator would open a new scan every few packets, which costs far more than
+	// counting them.
 	m.state.SetRunBounds(r.ID, priority, after+1)
 	c.after[priority] = to
 	var x record.Run

@@ -156,6 +156,6 @@ type PublishPacket struct {
 
 // EraseID is one step in erasing the remaining data of a packet id. [View.PlanEraseID] returns the steps.
 type EraseID struct {
-	Repo, ID []byte       // id is set only in the last step, which makes the replicas scrub their files
+	Repo, ID []byte       // ID is set only in the last step, which makes the replicas scrub their files
 	Runs     []record.Seq // the runs whose spill records must be blanked, each identified by one of its sequences
 }

@@ -34,9 +34,8 @@ func (m *View) GroupProgress(id record.GroupID) (x GroupProgress, ok bool) {
 	return GroupProgress{Unsettled: m.unsettledTotal(g), Final: g.IsCountFinal(), Walking: g.IsWalking(), Index: m.state.Applied, AtMs: m.state.LogTimeMs}, true
 }
 
-// HasMark reports whether request is one of the last MaxPendingMarks that the group has stored. If
-// it is false after the mark's entry was applied, the group is unknown or has too many pending
-// marks.
+// HasMark reports whether the given request is among the group's last MaxPendingMarks stored requests. If it returns
+// false after the mark's entry was applied, the group is unknown or has too many pending marks.
 func (m *View) HasMark(id record.GroupID, request uint64) bool {
 	g := m.state.Group(id)
 	return g != nil && g.Walk != nil && slices.Contains(g.Walk.Requests, request)
@@ -145,8 +144,8 @@ type GroupFlow struct {
 	Unsettled uint64
 }
 
-// GroupFlows visits the groups whose counts may have changed since an applied index, or all groups for 0. It
-// returns the index for the next call. It expands no namespace, and visit must not call m.
+// GroupFlows visits the groups whose counts may have changed since the given applied index. If the index is 0, it visits
+// all groups. It returns the index for the next call, and expands no namespace. The callback must not use the View.
 func (m *View) GroupFlows(since uint64, visit func(GroupFlow)) (applied uint64) {
 	visitAll := func(ns *state.Namespace) {
 		var accepted uint64

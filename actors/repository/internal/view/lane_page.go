@@ -15,7 +15,7 @@ type LanePacket struct {
 	AcceptedMs int64
 	// FirstSeq is the sequence under which a redriven packet was published, or 0.
 	FirstSeq record.Seq
-	// DeliverAtMs, DebounceMs and RetryMs are as in NextPacket.
+	// DeliverAtMs, DebounceMs and RetryMs have the same meaning as in NextPacket.
 	DeliverAtMs, DebounceMs, RetryMs int64
 	Leased, Blocks                   bool
 	Attempts                         uint32

@@ -27,7 +27,7 @@ type PayloadWalk struct {
 	From record.Seq
 	// SkipRetained omits the retained packets.
 	SkipRetained bool
-	// FirstPages lists only the first page of each kind of record. Together these pages include the lowest sequences.
+	// If FirstPages is set, only the first page of each kind of record is listed. Together these pages include the lowest sequences.
 	FirstPages bool
 
 	groups []record.GroupID // still to visit, once SkipRetained is set

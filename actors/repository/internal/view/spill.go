@@ -58,9 +58,9 @@ const (
 	planMaxRanges  = 256
 )
 
-// PlanSpill calls need for each byte range that Spill would copy from the entries after Spilled(),
-// in the order of the entries. It changes nothing. It stops at UpTo, or earlier after about budget
-// bytes or a limited number of entries, and returns the last entry that it has examined.
+// PlanSpill passes to the callback each byte range that Machine.Spill would copy from the entries after Spilled(), in
+// entry order. It changes nothing. It stops at upTo, or earlier if it reaches the approximate byte budget or a limit
+// on the number of entries. It returns the last entry that it has examined.
 //
 // A later Spill of these entries uses no byte outside the ranges.
 func (m *View) PlanSpill(upTo uint64, budget int, need func(index uint64, from, to int)) (reached uint64, err error) {
@@ -91,14 +91,13 @@ const (
 	sampledRuns   = 16
 )
 
-// SpillableIndex returns the highest index, at most UpTo, through which the log is cheap to spill:
+// SpillableIndex returns the highest index, at most upTo, through which the log is cheap to spill:
 // at most about an eighth of its unspilled runs are still referenced. It examines a limited number
-// of entries per call. Spill those, then call it again with the same UpTo. Call it from the apply
+// of entries per call. Spill those, then call it again with the same upTo. Call it from the apply
 // loop, between entries.
 //
-// If ByPackets is set, it counts packets instead of runs. That leaves a busy repository's backlog
-// in the log: it is only one run per entry, but has many packets, which its workers will soon
-// settle.
+// If byPackets is set, it counts packets instead of runs. A busy repository's backlog then stays in the log, because
+// it has many packets but only one run per entry. The workers will soon settle these packets.
 func (m *View) SpillableIndex(upTo uint64, byPackets bool) (uint64, error) {
 	defer m.state.UseNearReader()()
 	s := &m.state.SpillSurvey
@@ -127,8 +126,8 @@ func (m *View) SpillableIndex(upTo uint64, byPackets bool) (uint64, error) {
 	return s.Reached, nil
 }
 
-// allowedSlack samples the unspilled entries up to UpTo. It returns surveySlack if at most half is
-// live, and 0 otherwise.
+// allowedSlack samples the unspilled entries with an index <= upTo. It returns surveySlack if at most half of the
+// sample is live, and 0 otherwise.
 func (m *View) allowedSlack(upTo uint64, packets bool) (int, error) {
 	all, live := 0, 0
 	for i := uint64(0); i < surveySamples && m.state.Spilled < upTo; i++ {

@@ -14,7 +14,7 @@ import (
 //
 // Apply never reads the log, so it cannot know the kinds of stored packets. For a group that filters by
 // kind, the step therefore says which of the packets at the walk's position the group takes. For a
-// comparison (repository's compare.go) it has their values.
+// comparison (see compare.go in package repository), the step carries the packets' values.
 type WalkStep struct {
 	Group record.GroupID
 
