@@ -78,7 +78,9 @@ func checkStart(old Node, known bool, n Node) error {
 		return fmt.Errorf("%w: %s (%s)", ErrNoNode, n.Name, n.ID)
 	case old.State == NodeRemoved:
 		return fmt.Errorf("%w: %s (%s)", ErrRemoved, n.Name, n.ID)
-	case n.Boot < old.Boot, n.Boot == old.Boot && n.Life != old.Life:
+	case n.Boot == old.Boot && n.Life == old.Life:
+		return nil
+	case n.Boot <= old.Boot:
 		return fmt.Errorf("%w: node %s starts for the %d. time, but %d starts are recorded", ErrCopy, n.ID, n.Boot, old.Boot)
 	}
 	return nil
@@ -91,7 +93,7 @@ func (c *SetNodeState) apply(v *View, at ApplyContext) ApplyEffects {
 		return refused(v, fmt.Errorf("%w: %s", ErrNoNode, c.Node))
 	case n.State == c.State:
 		return unchanged(v, Result{})
-	case n.State == NodeRemoved: // removal is final
+	case !n.State.canBecome(c.State):
 		return refused(v, fmt.Errorf("%w: node %s is %s", ErrState, n.Name, n.State))
 	}
 	if c.State == NodeRemoved {

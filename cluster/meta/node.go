@@ -30,6 +30,18 @@ func (s NodeState) String() string {
 	return enum.Name(s, "state", []string{1: "joining", "active", "draining", "removed"})
 }
 
+// canBecome reports whether the transition from s to next is allowed.
+func (s NodeState) canBecome(next NodeState) bool {
+	switch next {
+	case NodeActive, NodeDraining:
+		return s != NodeRemoved
+	case NodeRemoved:
+		return true
+	default:
+		return false
+	}
+}
+
 // Addresses are a node's addresses as host:port. An address is empty if the node does not listen on
 // it.
 type Addresses struct{ GRPC, HTTP, Peer, Gossip string }

@@ -271,26 +271,6 @@ const (
 	setUpTimeout = time.Minute
 )
 
-// cleanupTimeout limits the wait for an unresponsive target at the end of a test.
-const cleanupTimeout = 5 * time.Second
-
-// deleteGroup deletes the test's consumer group from a --target cluster, even after an interrupt.
-// Otherwise the cluster would keep all later packets for that group. The workers must have stopped.
-// It returns a note for the user if the deletion fails.
-func (r *testRun) deleteGroup(ctx context.Context) []string {
-	if r.cfg.Fleet != nil || !r.o.Work {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-	defer cancel()
-	err := r.raw.deleteGroup(ctx, r.names.group)
-	if err == nil {
-		return nil
-	}
-	return []string{fmt.Sprintf("could not delete the consumer group %s (%v); the target keeps packets for it until you run: waystation group delete %s --yes --addr %s",
-		r.names.group, err, r.names.group, strings.ReplaceAll(r.cfg.Targets, " ", ""))}
-}
-
 // close releases what newTestRun acquired. The load and the workers must have stopped.
 func (r *testRun) close() {
 	r.fail(nil)
