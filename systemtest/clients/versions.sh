@@ -28,12 +28,12 @@ enter() { # PACKAGE-VERSION
 	cd "$dir/$name"
 }
 
-# test_python replaces the pins of the named packages.
+# test_python adds or replaces the pins of the named packages.
 test_python() { # VERSION TESTS [REQUIREMENT...]
 	enter "python-$1"
 	local pins=client/python/requirements-dev.txt requirement
 	[ "$WAYSTATION_LONG_TESTS" != 1 ] || cat client/python/requirements-long.txt >> $pins
-	for requirement in "${@:3}"; do sed -i "s/^${requirement%%=*}==.*/$requirement/" $pins; done
+	for requirement in "${@:3}"; do sed -i "/^${requirement%%=*}==/d" $pins && echo "$requirement" >> $pins; done
 	"$dir/python.test" -test.v -test.timeout 40m -test.run "$2"
 }
 
@@ -59,7 +59,7 @@ go test -c -vet=off -o "$dir/" ./systemtest/clients/{python,typescript}
 # The runs take turns, because each starts enough processes to fill two cores.
 # The oldest packages are the lower bounds of pyproject.toml, and the newest are the pins of requirements-dev.txt.
 run oldest-python test_python 3.11 . celery==5.5.0 kombu==5.5.2 protobuf==4.25.0 zstandard==0.22.0 \
-	opentelemetry-{api,sdk}==1.27.0 opentelemetry-instrumentation-celery==0.48b0
+	opentelemetry-{api,sdk}==1.27.0 opentelemetry-instrumentation-celery==0.48b0 setuptools==79.0.1 # this instrumentation imports pkg_resources
 run newest-python test_python 3.15 .
 run oldest-node test_node 20 .
 run newest-node test_node 26 .
