@@ -67,7 +67,7 @@ func (p *Partition) removeOldest() *entry {
 	return e
 }
 
-// recycle keeps an answered entry for reuse. If the majority is near, the partition keeps at most nearEntries spare entries.
+// recycle keeps an answered entry for reuse. If most replicas are close on the network, the partition keeps at most nearEntries spare entries.
 func (q *pipeline) recycle(e *entry) {
 	e.reset()
 	if q.isFar() || len(q.spare) < nearEntries {

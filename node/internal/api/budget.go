@@ -63,7 +63,8 @@ type overloadCounter func(reason, message string, n int)
 // request is served.
 func (c *Calls) CountOverloads(count func(reason, message string, n int)) { c.overloads = count }
 
-// RefuseOverload returns the refusal for a request that does not fit into the budget b, and counts the refusal. The purpose describes b in the message.
+// RefuseOverload returns the refusal for a request that does not fit into the budget b, and counts the refusal.
+// The parameter purpose tells the user what that memory is for.
 func (c *Calls) RefuseOverload(reason, purpose string, b *ByteBudget, bytes int64) error {
 	return c.overloads.refuse(reason, purpose, b, bytes)
 }

@@ -30,7 +30,7 @@ func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 		x.Unstarted = !s.GetStarted() && (s.Started != nil || x.Outcome == delivery.OutcomeRelease)
 	}
 	if x.HoldGroup && x.Outcome == delivery.OutcomeRetry {
-		x.Uncharged = true // the attempt must not count, even if the leader does not support group holds
+		x.Uncharged = true // an older leader ignores HoldGroup, and would otherwise count a failed attempt
 	}
 	return x
 }

@@ -100,7 +100,7 @@ func (c *cluster) start(t *testing.T, k kind, key string, flags ...string) *driv
 		"Python":     {c.python.Interpreter, filepath.Join(c.python.Dir, "driver.py")},
 	}[k.language]
 	d.cmd = exec.CommandContext(t.Context(), command[0], command[1], string(testkit.Must(json.Marshal(to))))
-	d.cmd.Env = append(environ(), "WAYSTATION_KEY="+key, "PYTHONPATH=", "NODE_EXTRA_CA_CERTS=") // Node.js would parse the certificates at each start
+	d.cmd.Env = append(environ(), "WAYSTATION_KEY="+key, "PYTHONPATH=", "NODE_EXTRA_CA_CERTS=") // Node.js starts faster without extra certificates
 	if k.version != newest {
 		d.cmd.Env = append(d.cmd.Env, "PYTHONPATH="+filepath.Join(c.python.Dir, ".venv", "earlier"))
 	}

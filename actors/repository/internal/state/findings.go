@@ -26,7 +26,7 @@ func (st *Partition) ComparisonOf(g *Group) Comparison {
 	return Comparison{}
 }
 
-// FoundValue holds the fields of a payload that are needed to compare the packet.
+// FoundValue holds the fields that decide whether a packet supersedes other packets of its lane.
 type FoundValue struct {
 	Hash     record.ValueHash
 	Metadata record.Metadata

@@ -113,12 +113,12 @@ type GrantedPacket struct {
 	Replaces   *Replaced  // the packets that this packet has superseded, or nil
 }
 
-// A successor waits at the end of its lane. If packets arrive steadily, it might never become the head, because
-// debounced packets with other values are ahead of it. So from LevelCombined on, when a successor has waited for
+// A successor is a packet that has superseded another. It waits at the end of its lane. If packets arrive steadily, it might never become the head, because
+// debounced packets with other NewestBy values are ahead of it. So at LevelCombined and above, when a successor has waited for
 // DebounceMaxMs, the debounce of all packets ahead of it ends too.
 //
-// To avoid an index, a lane records only the successor that has waited longest. When this packet leaves the lane, the next packet
-// that supersedes another is recorded instead. If no more packets arrive, the normal debounce ends each successor's wait.
+// A lane records only the successor that has waited longest. When this packet leaves the lane, the next new
+// successor is recorded instead. If no more packets arrive, the normal debounce ends each successor's wait.
 
 // DebouncedUntil returns the log time at which a packet's debounce ends, or 0 if the packet is not debounced.
 func (st *Partition) DebouncedUntil(g *Group, r *Repo, l *Lane, priority record.Priority, seq record.Seq, acceptedMs int64) (int64, error) {
