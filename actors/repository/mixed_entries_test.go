@@ -38,7 +38,7 @@ type mixedRun struct {
 }
 
 func TestMixedEntries(t *testing.T) {
-	for i := range uint64(cmp.Or(*modelSeeds, 3)) {
+	for i := range uint64(cmp.Or(*modelSeeds, 8)) {
 		t.Run(fmt.Sprint(*modelFirst+i), func(t *testing.T) {
 			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(*modelFirst+i, 2))}
 			x.level = []uint64{LevelManaged, LevelCostly, LevelCombined}[(*modelFirst+i)%3]

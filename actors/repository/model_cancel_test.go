@@ -241,7 +241,7 @@ func (m *referenceModel) checkContentGone(rep *testReplica, content string) {
 }
 
 func TestCancelAndEraseAgainstModel(t *testing.T) {
-	for seed := range uint64(cmp.Or(*modelSeeds, 3)) {
+	for seed := range uint64(cmp.Or(*modelSeeds, 6)) {
 		t.Run(fmt.Sprint(seed+*modelFirst), func(t *testing.T) {
 			seed += *modelFirst
 			m := newModelIn(t, seed, []namespace.ID{namespace.Default, namespace.Default, modelNamespace}[seed%3])

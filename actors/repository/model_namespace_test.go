@@ -53,7 +53,11 @@ func (m *referenceModel) neighbour() modelCommand {
 }
 
 func TestNamespaceAgainstModel(t *testing.T) {
-	for i := range cmp.Or(*modelSeeds, 2) {
+	seeds := 5
+	if testing.Short() {
+		seeds = 2
+	}
+	for i := range cmp.Or(*modelSeeds, seeds) {
 		seed := *modelFirst + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := newModelIn(t, seed, modelNamespace)

@@ -212,7 +212,7 @@ type markTwins struct {
 
 // TestPendingMarksLookComplete checks that every command and query has the same answer, whether a mark's walk is finished or pending.
 func TestPendingMarksLookComplete(t *testing.T) {
-	for seed := *modelFirst; seed < *modelFirst+uint64(max(*modelSeeds, 6)); seed++ {
+	for seed := *modelFirst; seed < *modelFirst+uint64(max(*modelSeeds, 15)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := &markTwins{t: t, rng: rand.New(rand.NewPCG(seed, 2)), kinds: map[Seq]string{}, expiring: seed%3 == 0, costly: seed%2 == 1}
 			for _, twin := range []**markTwin{&w.eager, &w.lazy} {

@@ -210,10 +210,10 @@ func TestSupersedingBehindAStuckHeadDoesNotGrow(t *testing.T) {
 			}
 			push(100, 1)
 			first := push(100, 1)
-			push(400, 50)
+			push(2000, 50)
 			last := push(100, 1)
 			if last.reads > 2*first.reads || last.ops > 2*first.ops {
-				t.Errorf("100 packets cost %+v at first, and %+v after 20,000", first, last)
+				t.Errorf("100 packets cost %+v at first, and %+v after 100,000", first, last)
 			}
 			waiting, _ := m.depthOf(1)
 			testkit.Equal(t, "waiting", waiting[PriorityNormal], uint64(2+x.values))
