@@ -24,7 +24,7 @@ const (
 )
 
 const (
-	// A receipt counts as slow if its latency exceeds slowReceiptFactor * BacklogPacer.usualPeak + slowReceiptMargin.
+	// A receipt counts as slow if its latency exceeds slowReceiptFactor * the usual peak latency + slowReceiptMargin.
 	slowReceiptFactor = 3
 	slowReceiptMargin = time.Millisecond
 	// A peak is the longest wait for a receipt within a period. A period ends after peakEntries entries or after peakPeriod.
@@ -34,9 +34,9 @@ const (
 	pacerIdleTime = time.Second
 )
 
-// The usual peak must exclude the delay that the backlog causes, because otherwise the peak and the rate would raise
-// each other. So each probeInterval starts with a probe: the backlog gets only the lowest rate, for probeTime. While a
-// backlog is delivered, the usual peak is measured only during probes, after probeSettleTime has passed.
+// The pacer compares receipts with their usual peak latency. If that baseline included the backlog's own delay, the baseline and the rate
+// would raise each other. So a probe at the start of each probeInterval slows the backlog to its lowest rate for probeTime. While a backlog
+// is delivered, the baseline is measured only in probes, after the first probeSettleTime.
 const (
 	probeInterval   = 5 * time.Second
 	probeTime       = 700 * time.Millisecond
@@ -68,8 +68,8 @@ type receiptPeriod struct {
 	entries     int
 }
 
-// NewBacklogPacer returns a pacer that reads the given monotonic clock. If the nodes' clocks agree, all nodes run their
-// probes at the same time. A probe then does not measure a delay that another node's backlog causes.
+// NewBacklogPacer returns a pacer that reads the given monotonic clock. Pacers briefly slow their backlogs to measure the normal receipt
+// latency. If the nodes' clocks agree, they all do so at once, so no other node's backlog distorts the measurement.
 func NewBacklogPacer(now func() time.Duration) *BacklogPacer {
 	never := now() - 2*pacerIdleTime
 	return &BacklogPacer{now: now, rate: startBacklogRate, receiptAt: never, backlogAt: never}
@@ -92,8 +92,8 @@ func (p *BacklogPacer) ObserveReceipts(packets, bytes int, took time.Duration) {
 	}
 }
 
-// learnUsual records a receipt that no backlog has delayed. At the end of a period it moves the usual peak towards the
-// period's peak. The usual peak falls faster than it rises, so that a stall has only a short effect.
+// learnUsual records the latency of a receipt that no backlog has delayed. After each period, usualPeak moves towards the period's highest
+// latency. It falls faster than it rises, so that a stall has only a short effect.
 func (p *BacklogPacer) learnUsual(now, took time.Duration) {
 	x := &p.period
 	if x.peak, x.entries = max(x.peak, took, 1), x.entries+1; x.entries < peakEntries && now-x.began < peakPeriod {
@@ -119,7 +119,7 @@ const (
 	minStepCost     = 64 << 10
 )
 
-// stepCost returns the limit on the total cost of the old packets in one Take.
+// stepCost returns how many bytes of backlog, including an overhead per packet, may be delivered at once.
 func (p *BacklogPacer) stepCost() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,8 +140,8 @@ func (p *BacklogPacer) allowedRate(now time.Duration) float64 {
 // maxBacklogWait limits how long one Take waits, because that wait also delays the replies to the worker.
 const maxBacklogWait = 100 * time.Millisecond
 
-// reserve schedules a group's next step, and returns how long the caller must wait before that step. The step's cost
-// delays only later steps. nextStep points to consumerGroup.nextBacklogStep, which is guarded by p.mu.
+// reserve returns how long a group must wait before it delivers the next part of its backlog. That part's cost delays only later parts.
+// *nextStep is the time at which the group may deliver next. reserve advances it, and p.mu guards it.
 func (p *BacklogPacer) reserve(nextStep *time.Duration, cost int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,7 +20,7 @@ func withPacer(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *Bac
 	}, func(t *testing.T, d *deliveryHarness) { f(t, d, pacer) })
 }
 
-// withBacklog is like withPacer, but first publishes a backlog whose total cost is about 16 MiB.
+// withBacklog publishes a backlog that the pacer counts as about 16 MiB, and then runs f. The test must report the receipts.
 func withBacklog(t *testing.T, f func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer)) {
 	t.Helper()
 	withPacer(t, func(t *testing.T, d *deliveryHarness, pacer *BacklogPacer) {

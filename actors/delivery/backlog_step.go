@@ -37,7 +37,7 @@ func (h *Connection) awaitBacklogStep(limit, maxBytes int) int {
 	return step.packets
 }
 
-// backlogStep measures the queued packets that one Take delivers. Only old packets count towards its cost.
+// backlogStep adds up the queued packets that are delivered at once. Its cost, which the pacer limits, covers only old packets.
 type backlogStep struct {
 	pacer *BacklogPacer
 	oldMs int64 // packets that were accepted before this log time are old
@@ -62,8 +62,8 @@ func (b *backlogStep) measure(s *session) {
 	}
 }
 
-// add adds a lease's queued packets to the step. They are paced only during the first quarter of the lease's length, even if the
-// lease was extended. The reason is that other leases may be queued behind this lease, and the worker cannot renew those leases yet.
+// add adds a lease's queued packets to the step. The pacer may delay them only during the first quarter of the lease's original length.
+// Otherwise leases queued behind this one could expire: the worker cannot renew a lease that it has not received.
 func (b *backlogStep) add(l *openLease, now time.Duration) {
 	paced := now-l.createdAt < l.length()/4
 	l.mu.Lock()

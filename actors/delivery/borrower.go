@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// borrower manages one partition's share of a group's limits during one term. A group that has had neither
-// a limit nor a hold has no borrower.
+// borrower obtains this partition's share (its part) of a group's cluster-wide limits, during one term. It borrows the share from the
+// group's home, the partition that divides the limits. Only groups that have had a limit or a hold have a borrower.
 //
 // How a limited group gets a packet:
 //
@@ -47,9 +47,9 @@ type borrower struct {
 }
 
 const (
-	// verdictWait limits how long sessions keep their credit for a blocked window while the group's home has not answered.
+	// If the partition that lends a group's limits does not answer, sessions keep their credit for the waiting lanes for verdictWait.
 	verdictWait = time.Second
-	// recheckHead is how often the cost of a waiting lane is read again, because the lane's first packet may have been withdrawn.
+	// recheckHead is how often the cost of a lane's first packet is read again while a limit delays it, because it may be cancelled.
 	recheckHead = time.Second
 )
 
@@ -94,7 +94,7 @@ func (pl *partitionLeader) reviewLimits(groups []repository.GroupConfig) {
 	}
 }
 
-// wake makes the borrower check its share. It does not block, and b may be nil.
+// wake makes the borrower check whether it must borrow or return a part of the limits. It does not block, and b may be nil.
 func (b *borrower) wake() {
 	if b == nil {
 		return
@@ -110,7 +110,6 @@ func (b *borrower) wake() {
 	}
 }
 
-// borrowStep describes the borrower's next action.
 type borrowStep struct {
 	giveBack bool
 	keep     repository.Amount
@@ -120,7 +119,7 @@ type borrowStep struct {
 	idle     bool // true if the partition has no share and no lane waits for share
 }
 
-// run gives unused share back to the group's home, and sends requests there. It ends when the borrower is idle.
+// run borrows parts of the group's limits from the lending partition, and returns unused parts. It ends when the borrower is idle.
 func (b *borrower) run() {
 	call := homeCall{b: b}
 	defer call.stop()
@@ -168,7 +167,7 @@ func (b *borrower) run() {
 	}
 }
 
-// plan computes the next step from the applied state and the home's latest answer.
+// plan decides what to return or request next, from the applied state and the lending partition's latest answer.
 func (b *borrower) plan(call *homeCall, ready bool) (step borrowStep, err error) {
 	var hold repository.Hold
 	now, nowMs := b.pl.service.mono(), b.pl.service.cfg.NowMs()
@@ -206,7 +205,7 @@ func (b *borrower) plan(call *homeCall, ready bool) (step borrowStep, err error)
 	return step, err
 }
 
-// rest reports whether the goroutine may end. It must continue if wake was called meanwhile, or if the home has not acknowledged q.
+// rest marks the borrower as stopped and returns true, unless wake was called meanwhile or the lender has yet to acknowledge q.
 func (b *borrower) rest(call *homeCall, q *lease.ShareRequest) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -217,7 +216,6 @@ func (b *borrower) rest(call *homeCall, q *lease.ShareRequest) bool {
 	return true
 }
 
-// propose proposes a borrow command, and blocks until the command is applied or fails.
 func (b *borrower) propose(x *repository.Borrow) error {
 	return b.pl.await(b.ctx, func(e *repository.EntryBuilder) { e.AddBorrow(x) })
 }
@@ -229,7 +227,8 @@ func (pl *partitionLeader) await(ctx context.Context, add func(*repository.Entry
 	})
 }
 
-// recheckWaiting checks the lane that waits for share. If the lane no longer needs share, the wait ends. Otherwise the lane's cost is updated.
+// recheckWaiting rereads the first packet of the lane that a limit delays, and updates the lane's cost. If that packet is gone, or costs
+// more than the whole budget, the lane stops waiting.
 func (b *borrower) recheckWaiting(justChosen bool) {
 	b.mu.Lock()
 	repo, inTurn := b.core.Waiting().Repo, b.core.Waiting().InTurn
@@ -250,7 +249,7 @@ func (b *borrower) recheckWaiting(justChosen bool) {
 	}
 }
 
-// updateWindow blocks the group's window while a lane waits for share, and opens it afterwards.
+// updateWindow hides the group's ready lanes from the sessions while a limit delays one of the lanes, and shows them again afterwards.
 func (b *borrower) updateWindow() {
 	pl := b.pl
 	pl.mu.Lock()

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// pollWait is how long the home keeps a call open while its answer is unchanged. callTimeout is how long a caller waits.
+	// pollWait is how long the lending partition keeps a call open while its answer is unchanged. The caller waits for callTimeout.
 	pollWait    = 2 * time.Second
 	callTimeout = pollWait + time.Second
-	// repeatDelay is the minimum time between two identical requests. A request is repeated after an error, and also while
-	// new settings have reached only one side, the home or the partition.
+	// repeatDelay is the minimum time between two identical requests. A request is repeated after an error, and also while only one of the
+	// two partitions has applied new settings.
 	repeatDelay = 50 * time.Millisecond
 )
 
-// homeCall is a borrower's call to the home. Only the borrower's goroutine uses it.
+// homeCall is a call to the group's home: the partition that lends the group's limits. Only the borrower's goroutine uses it.
 type homeCall struct {
 	b        *borrower
 	sent     lease.ShareRequest
@@ -40,7 +40,7 @@ type homeResult struct {
 	err    error
 }
 
-// send sends q to the home. If a call for a different request is open, send cancels that call. The result is the delay until send must be called again.
+// send sends q to the lending partition, and cancels any open call with a different request. Call it again after the returned delay.
 func (c *homeCall) send(q *lease.ShareRequest) time.Duration {
 	pl := c.b.pl
 	now := pl.service.mono()
@@ -67,7 +67,6 @@ func (c *homeCall) send(q *lease.ShareRequest) time.Duration {
 	return callTimeout
 }
 
-// nextRequest returns the term and the number of a new request.
 func (pl *partitionLeader) nextRequest() (term, number uint64) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -75,7 +74,7 @@ func (pl *partitionLeader) nextRequest() (term, number uint64) {
 	return pl.term, pl.requests
 }
 
-// receive applies the loan that the home's answer contains. After an error, the request is sent again.
+// receive handles the lending partition's answer, and applies the loan in it. After an error, the request is sent again.
 func (c *homeCall) receive(x homeResult) {
 	c.results = nil
 	if x.err == nil && lease.HasNews(&x.answer.Loan, &c.sent.Loan) {
@@ -94,7 +93,7 @@ func (c *homeCall) takeAnswer() (x *lease.ShareAnswer) {
 	return x
 }
 
-// acknowledged reports whether the borrower has sent its final request and the home has answered. That request must have had the same loan as q.
+// acknowledged reports whether the lending partition has answered this borrower's final request, and the loan is unchanged since.
 func (c *homeCall) acknowledged(q *lease.ShareRequest) bool {
 	return c.answered && c.sent.Last && c.sent.Loan == q.Loan
 }
@@ -159,7 +158,7 @@ func amountOf(list []uint64) (x repository.Amount) {
 	return x
 }
 
-// limitsChanged is called when a new limit or hold takes effect. The group's sessions must then reserve share for their grants in this partition.
+// limitsChanged is called when a new limit or hold takes effect. From then on, each grant in this partition is checked against it.
 func (pl *partitionLeader) limitsChanged(id repository.GroupID) {
 	if b := pl.borrowerFor(id); b != nil {
 		b.inForce.Store(true)
@@ -175,7 +174,7 @@ func (pl *partitionLeader) holdStarted(id repository.GroupID) {
 	}
 }
 
-// noteSpread records that another partition is already sending this hold to all partitions.
+// noteSpread records that another partition is already announcing this group hold, so that this partition need not announce it.
 func (b *borrower) noteSpread(h repository.Hold) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

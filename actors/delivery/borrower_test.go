@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// withLimits runs f with eight partitions and a group "g" that has limits. callTime is the latency of calls
-// between partitions, and of commands that move share.
+// withLimits runs f with eight partitions and a group "g" that has limits. callTime is the latency of calls between partitions, and of the
+// commands that lend or return a part of the limits.
 func withLimits(t *testing.T, callTime time.Duration, limits func(*repository.GroupConfig), f func(t *testing.T, d *deliveryHarness)) {
 	t.Helper()
 	withDelivery(t, func(s *harnessSettings) {
@@ -257,7 +257,7 @@ func TestPullWithoutWaitGetsItsPacket(t *testing.T) {
 	}
 }
 
-// A partition's leader changes while the partition has borrowed the whole limit. The other partitions must still get that share.
+// One partition has borrowed the group's whole rate limit when its leader changes. The new leader must return it for others to use.
 func TestNewLeaderGivesBackShare(t *testing.T) {
 	withLimits(t, time.Millisecond, perMinute(10), func(t *testing.T, d *deliveryHarness) {
 		w, first := d.open(SessionConfig{Credit: 10}), d.reposIn(3, 1)[0]

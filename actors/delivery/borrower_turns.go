@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// chooseWaiting lets the core choose which lane waits for share. If no connected worker can take the waiting lane, that lane stops
-// waiting. The results say whether the choice has changed, and whether workers could pick a lane if there were enough share.
+// chooseWaiting chooses the lane that goes first when the group's limits allow a grant. A lane that no connected worker can take loses that
+// place. The results say whether the choice has changed, and whether any lane is ready apart from the limits.
 func (b *borrower) chooseWaiting() (changed, ready bool) {
 	pl := b.pl
 	var fronts lease.Fronts
@@ -41,7 +41,7 @@ func (b *borrower) chooseWaiting() (changed, ready bool) {
 	return changed, ready
 }
 
-// connectedKinds reports whether a stable worker is connected, and whether a worker of the active variant is connected.
+// connectedKinds reports which kinds of workers are connected: ordinary ones, and those of the active variant (such as a canary).
 func (g *consumerGroup) connectedKinds() (stable, variant bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -56,7 +56,7 @@ func (g *consumerGroup) connectedKinds() (stable, variant bool) {
 	return stable, variant
 }
 
-// reviewTurns is called when a worker has left, because share may be set aside for a lane that no remaining worker can take.
+// reviewTurns wakes the borrowers after a worker has left. They may have reserved capacity for a lane that only this worker could take.
 func (g *consumerGroup) reviewTurns() {
 	for i := 0; i < len(g.windows) && g.variants.route.Load() != nil; i++ {
 		if w := g.windows[i].Load(); w != nil {

@@ -131,8 +131,8 @@ func TestWorkerThatLeftKeepsNoShareFromTheVariant(t *testing.T) {
 	})
 }
 
-// The urgent lane takes the waiting lane's turn, and then needs no share. If the urgent lane stayed in the window, the
-// session and the borrower would swap the two lanes forever, and the test's clock would not advance.
+// A low-priority lane waits for budget. Then an urgent packet arrives that costs more than the whole budget, so it is never delivered. Its
+// lane must leave the ready window. Otherwise the two lanes would replace each other forever, and the test would hang.
 func TestLaneThatNeedsNoShareLeavesWhenItHasTheTurn(t *testing.T) {
 	withLimits(t, time.Millisecond, func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 10, 60_000 }, func(t *testing.T, d *deliveryHarness) {
 		d.sendPriority("l", 3, fmt.Sprint(d.partition("huge").ID()))
@@ -143,7 +143,7 @@ func TestLaneThatNeedsNoShareLeavesWhenItHasTheTurn(t *testing.T) {
 	})
 }
 
-// One partition holds the remaining rate and needs the in-flight slot. Another partition holds the slot and needs rate. They must not deadlock.
+// A grant needs both rate and the only in-flight slot. If two partitions have each borrowed one of the two, they must not deadlock.
 func TestWaitingPartitionsDoNotKeepEachOthersShare(t *testing.T) {
 	for before := range 8 {
 		withLimits(t, time.Millisecond, func(c *repository.GroupConfig) {

@@ -119,8 +119,8 @@ func (g *consumerGroup) ensureWindows() {
 	}
 }
 
-// windowsLoaded reports whether the group's ready windows are loaded in all partitions that this node leads. Until then, an empty
-// window may still have ready lanes. If a limit blocks a window, the window counts as loaded only after the group's home has answered.
+// windowsLoaded reports whether this node knows the group's ready lanes in all partitions that it leads. It returns false while a partition
+// is still loading its lanes into memory, or waits to learn whether the group's limits allow a grant.
 func (g *consumerGroup) windowsLoaded() bool {
 	for i, pl := range g.service.leaders {
 		w := g.windows[i].Load()

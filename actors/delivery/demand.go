@@ -5,7 +5,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// AddDemand adds the counts of its second argument to sum.
+// AddDemand merges another partition's or node's demand for a group into sum.
 func AddDemand(sum, other *peerv1.GroupDemand) {
 	sum.Repositories, sum.Active = sum.Repositories+other.GetRepositories(), sum.Active || other.GetActive()
 	sum.MaxInFlight = max(sum.MaxInFlight, other.GetMaxInFlight())

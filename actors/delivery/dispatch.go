@@ -168,7 +168,7 @@ func (g *consumerGroup) returnTurn(r repository.Priority) {
 	g.turns.turns.Refund(r)
 }
 
-// keepTurn preserves a priority's turn after a limit has refused one of its lanes.
+// keepTurn lets a priority keep its place in the rotation of priorities after a group limit has refused one of its lanes.
 func (g *consumerGroup) keepTurn(r repository.Priority) {
 	g.turns.mu.Lock()
 	defer g.turns.mu.Unlock()

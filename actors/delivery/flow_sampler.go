@@ -86,7 +86,7 @@ func NewFlowSampler(d *Service) *FlowSampler {
 	return &FlowSampler{d: d, sampledAt: time.Now(), partitions: make([]sampledPartition, len(d.leaders))}
 }
 
-// Sample returns the rates since its last call. It covers only the partitions that this node already led at that call.
+// Sample returns each group's rates since the previous call. It covers only the partitions that this node has led ever since then.
 func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 	now, out := time.Now(), &peerv1.SampleFlowsResponse{}
 	s := &flowSample{float32(max(now.Sub(f.sampledAt), time.Millisecond).Seconds()), map[repository.GroupID]*peerv1.SampledFlow{}}

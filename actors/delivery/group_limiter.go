@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/internal/metric"
 )
 
-// groupLimiter slows a group's deliveries on this node so that they stay within the group's limit of packets per second. A
-// session takes one token per packet before it picks lanes, and refunds unused tokens. A session that gets no token is throttled
-// until tokens are available. Each node may use the full rate, because the borrowers enforce the limit across the cluster. Below
-// feature level 11 there are no loans, so a node's rate is proportional to the number of partitions that it leads.
+// groupLimiter is a token bucket that paces a group's deliveries on this node. A session takes one token per packet before it picks lanes,
+// and refunds unused tokens. A session that gets no token sleeps until tokens are available. From feature level 11, the partitions enforce
+// the rate limit across the cluster, so each node's bucket fills at the full rate. Below that level, a node's rate is proportional to the
+// number of partitions that it leads.
 type groupLimiter struct {
 	g     *consumerGroup
 	limit atomic.Uint64 // packets per second in the whole cluster; 0: no limit
@@ -41,7 +41,7 @@ func pacedRate(c *repository.GroupConfig) uint64 {
 	return c.RateLimit
 }
 
-// setExact records whether the borrowers enforce the limit.
+// setExact records whether the partitions enforce the cluster-wide limit. If they do, this node may use the full rate.
 func (p *groupLimiter) setExact(exact bool) {
 	if p.exact.Load() != exact {
 		p.exact.Store(exact)

@@ -175,7 +175,7 @@ func (pl *partitionLeader) endTerm(term uint64) {
 	close(pl.stop)
 }
 
-// endLoansLocked stops the term's borrowers and lenders. The caller holds pl.mu.
+// endLoansLocked stops the goroutines that borrow and lend groups' limits in this term. The caller holds pl.mu.
 func (pl *partitionLeader) endLoansLocked() {
 	if pl.cancel != nil {
 		pl.cancel()

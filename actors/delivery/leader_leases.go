@@ -88,8 +88,8 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	return true
 }
 
-// adoptLease attaches a stored lease to its worker's session. If an openLease from an earlier term has the same token and the lease has
-// not grown, adoptLease reuses that openLease. Otherwise it creates a new openLease, and all unsettled packets are delivered again.
+// adoptLease attaches a stored lease to its worker's session. It reuses this node's record from an earlier term if the token and the last
+// packet are the same. Otherwise it creates a new record, and all unsettled packets are delivered again.
 func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, holds *leaseHolds) *openLease {
 	var res repository.GrantResult
 	err := pl.partition.View(func(m *repository.View) error {

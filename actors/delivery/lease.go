@@ -161,7 +161,8 @@ func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 	s.mu.Unlock()
 }
 
-// refundable returns the value for Settle.Unstarted. That is the argument if the feature level is known to allow this field, and 0 otherwise.
+// refundable returns how many unstarted packets a settlement may refund to the group's limits. It returns 0 until this leader has seen a
+// limit in force, because only that shows that the feature level supports refunds.
 func (l *openLease) refundable(unstarted uint32) uint32 {
 	if unstarted > 0 && l.leader.hasCharged.Load() {
 		return unstarted

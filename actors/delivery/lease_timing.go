@@ -16,7 +16,7 @@ type arrivals struct{ first, last time.Duration }
 
 func (a *arrivals) add(now time.Duration) { a.first, a.last = cmp.Or(a.first, now), now }
 
-// take returns the arrival times for the step that is being proposed, and starts recording the next step.
+// take returns the arrival times for the settle command that is being proposed, and starts recording for the next command.
 func (a *arrivals) take() arrivals {
 	taken := arrivals{cmp.Or(a.first, a.last), a.last}
 	a.first = 0

@@ -14,15 +14,15 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// lender answers the requests of a group's borrowers. It runs on the leader of the group's home partition, for one
-// term. Its goroutine runs only while partitions send requests. The comment on borrower describes the protocol.
+// lender divides a group's cluster-wide limits among the partitions that ask for a part. It runs for one term, on the leader of the one
+// partition that manages these limits. Its goroutine runs only while requests arrive. borrower.go has the protocol.
 type lender struct {
 	pl     *partitionLeader
 	group  repository.GroupID
 	ctx    context.Context // cancelled when the term ends
 	wakeup chan struct{}
 
-	// accounts caches View.Lender, which reads the loans of all partitions. Only run uses it.
+	// accounts caches each partition's loan, because computing one requires reading all loans. Only run uses it.
 	accounts map[repository.PartitionID]repository.Lender
 
 	mu      sync.Mutex // may be locked inside Partition.View
@@ -70,7 +70,6 @@ func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.
 	}
 }
 
-// lenderFor returns the group's lender, and creates it if necessary. It returns nil if this node does not lead the partition.
 func (pl *partitionLeader) lenderFor(id repository.GroupID) *lender {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -140,8 +139,8 @@ func (l *lender) run() {
 	}
 }
 
-// plan answers an open call if the answer has changed or the call has waited long enough. It returns the commands to
-// propose, and the delay until plan must be called again.
+// plan answers each open call whose answer has changed or that has waited long enough. It returns the commands to propose, and the delay
+// until plan must be called again.
 func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error) {
 	now, nowMs := l.pl.service.mono(), l.pl.service.cfg.NowMs()
 	wait = auditEvery
@@ -173,7 +172,7 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 	return lends, wait, err
 }
 
-// reply sends the replies that are due. The caller holds l.mu.
+// reply answers the open calls whose answer has changed or that are about to time out. The caller holds l.mu.
 func (l *lender) reply(replies []lease.Reply, now time.Duration) {
 	for i := range replies {
 		x := &replies[i]
@@ -195,8 +194,8 @@ func configuredLimits(c *repository.GroupConfig) repository.Amount {
 	return repository.Amount{repository.ResourcePackets: c.RateLimit, repository.ResourceCost: c.Budget, repository.ResourceSlots: c.MaxInFlight}
 }
 
-// account returns a partition's loan. The loan can be cached, because only three events change it: a command of the
-// lender is applied, the home's hold changes, or a reported debt expires.
+// account returns a partition's loan, from the cache if possible. It reads the loan again if the group's hold has changed, or if the
+// partition has reported using more than it borrowed, because such a report expires.
 func (l *lender) account(m *repository.View, p repository.PartitionID, hold repository.Hold) (x repository.Lender, err error) {
 	x, ok := l.accounts[p]
 	if ok && x.Loan.Hold == hold && x.Used == (repository.Amount{}) {
@@ -208,8 +207,8 @@ func (l *lender) account(m *repository.View, p repository.PartitionID, hold repo
 	return x, err
 }
 
-// audit notifies the partitions that have share but do not call the home. This can happen if a partition's leader was
-// replaced before it received a loan, or before it could report that it had returned share.
+// audit notifies the partitions that have borrowed a part of the limits but have stopped calling. This can happen if a partition's leader
+// was replaced before it learned of a loan, or before it could report a return.
 func (l *lender) audit() {
 	d := l.pl.service
 	var silent []*partitionLeader
@@ -239,7 +238,7 @@ func (l *lender) audit() {
 	}
 }
 
-// rest forgets the partitions that have stopped calling, and ends the goroutine if none is left.
+// rest forgets the partitions that have stopped calling. If none is left, it returns true, and the goroutine must end.
 func (l *lender) rest() bool {
 	now := l.pl.service.mono()
 	l.mu.Lock()

@@ -42,8 +42,8 @@ func (pl *partitionLeader) limitStatus(id repository.GroupID) (x diagnosis.Limit
 	return x, a
 }
 
-// status returns the limit for which the group waits. It prefers the resource that the home has named, because a
-// partition that has returned its share lacks every resource. The caller holds b.mu.
+// status returns the limit that delays the group. It prefers the limit that the lending partition has named. The local view can mislead:
+// after this partition has returned all that it borrowed, every limit looks exhausted. The caller holds b.mu.
 func (b *borrower) status(a *repository.Allowance) (x diagnosis.Limit) {
 	if a.Held {
 		return diagnosis.Limit{Waits: true, Resource: repository.ResourceTrials, UntilMs: a.Loan.Hold.UntilMs}

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 
 var longFlag = flag.Bool("long", false, "run more seeds and larger sizes")
 
-// sized returns long with -long, and otherwise usual.
+// sized picks a test's size: the second argument if the flag -long is set, and otherwise the first.
 func sized(usual, long int) int {
 	if *longFlag {
 		return long

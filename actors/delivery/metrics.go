@@ -87,7 +87,7 @@ type demandCollector struct {
 	repos, delayed, nextReady, paused metric.GroupDesc
 }
 
-// demandSource visits groups like repository.View.Demands, but may skip some groups.
+// demandSource calls the visitor with the demand of each group that the metrics should cover.
 type demandSource func(m *repository.View, visit demandVisitor)
 
 type demandVisitor = func(g *repository.GroupConfig, waiting [repository.Priorities]uint64, retains bool)

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// withLevelManaged is like withDelivery, but at the feature level that allows filters and pauses.
+// withLevelManaged runs f with a delivery harness at the feature level that allows filters and pauses.
 func withLevelManaged(t *testing.T, f func(t *testing.T, d *deliveryHarness)) {
 	t.Helper()
 	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {

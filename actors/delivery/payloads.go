@@ -43,7 +43,7 @@ type payloadReader struct {
 	next  atomic.Int64 // the first span that no goroutine has begun
 }
 
-// read loads the stored payload of each handout, or records the read error in the handout. pool may be nil.
+// read loads the stored payload of each packet to deliver, or records the read error with that packet. pool may be nil.
 func (r *payloadReader) read(d *Service, pool BufferPool) {
 	r.findSpans()
 	r.allocate(pool)

@@ -99,7 +99,7 @@ func (w *readyWindow) pickable(r repository.Priority) int {
 	return w.Ready(r)
 }
 
-// readyCount returns the number of ready lanes. Unlike the method total, it does not need the leader's lock.
+// readyCount returns the number of ready lanes. It needs no lock.
 func (w *readyWindow) readyCount() (n int32) {
 	for r := range w.ready {
 		n += w.ready[r].Load()

@@ -19,8 +19,8 @@ var refusedGroupTimeout = &refuse.Refusal{
 // refusedDeleted ends the connections of a deleted group.
 var refusedDeleted = &refuse.Refusal{Code: refuse.CodeNotFound, Field: "group", Message: "the group was deleted"}
 
-// refusedRecreated is used instead of refusedDeleted if a new group has the deleted group's name. It makes the workers
-// reconnect, because a lagging node may have attached the new group's workers to the old group by mistake.
+// refusedRecreated ends the sessions of a deleted group if a new group has the same name. It makes the workers reconnect, because a lagging
+// node may have attached the new group's workers to the old group by mistake.
 var refusedRecreated = &refuse.Refusal{
 	Code: refuse.CodeUnavailable, Field: "group", RetryAfter: refuse.RetrySoon,
 	Message: "the group was deleted and created again; connect again",

@@ -68,8 +68,8 @@ func (s *session) requestGrants(cb *commandBatch) {
 	}
 }
 
-// passOnWakeup handles a wake-up of a session that has no credit. An on-demand session notifies its connection that
-// lanes are ready or that leases can grow. Any other session wakes another session to take the ready lanes.
+// passOnWakeup handles a wake-up of a session that has no credit. If the session gets credit on request from the worker's entry node, it
+// signals that there is work. Otherwise it wakes another session to take the ready lanes.
 func (s *session) passOnWakeup() {
 	if s.wantsReadySignal() {
 		if _, ok := s.takeTokens(0); !ok {

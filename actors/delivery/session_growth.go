@@ -7,14 +7,13 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// A lease grows while its worker handles it, so that a busy lane does not wait for the log between two batches (ADR
-// 0051). If the lane has more packets, the lease is offered for growth after each grant and whenever settlements
-// arrive. Once no lane is ready, requestGrants assigns spare credit to the offered leases, and proposes one grant ahead
-// at a time for each. Apply adds the packets to the lease, or starts a new lease if the old lease has ended. Results
-// reach the pump in log order. So the batch receives its new packets before the result of the settlement that would
-// otherwise have ended the lease.
+// Packets are added to a lease while its worker handles it, so that a busy lane does not wait for a commit between two batches (ADR 0051).
+// After each grant and each settlement, a lease whose lane has more packets becomes a candidate ("is offered"). When no other lane is
+// ready, the session spends its spare credit on the candidates, with at most one grant in flight for each. Apply adds the packets to the
+// lease, or starts a new lease if the old one has ended. The session handles the results in log order, so it learns of the added packets
+// before the settlement that would otherwise have ended the lease.
 
-// growthState tracks a lease's progress from an offer for growth to the grant's result. openLease.mu guards it.
+// growthState says how far the request to add more packets to a lease has progressed. openLease.mu guards it.
 type growthState uint8
 
 const (
@@ -40,8 +39,8 @@ func (s *session) offerGrowth(l *openLease) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// If a worker settles a lease faster than a grant commits, it is best to wait for the last settlement and then propose
-	// one large grant. On-demand sessions do not wait for that settlement, because they have no credit at that moment.
+	// If a worker finishes a lease faster than a grant commits, wait for its last settlement, and then propose one large grant. On-demand
+	// sessions cannot wait: they must first request credit from the entry node, and have none at that settlement.
 	due := s.onDemand.enabled || l.batch.StepCompletesLease() || s.g.service.mono() >= l.growsFrom
 	if due && l.growth == growthIdle && l.canGrow() {
 		l.growth = growthOffered
@@ -49,14 +48,15 @@ func (s *session) offerGrowth(l *openLease) {
 	}
 }
 
-// withdrawGrowth removes l from the offered leases. The caller holds s.mu.
+// withdrawGrowth removes l from the leases that wait for more packets. The caller holds s.mu.
 func (s *session) withdrawGrowth(l *openLease) {
 	if at := slices.Index(s.growable, l); at >= 0 {
 		s.growable = slices.Delete(s.growable, at, at+1)
 	}
 }
 
-// canGrow reports whether l may grow. A redelivered lease never grows, because its packets use no credit from Connection.Ask. The caller holds l.mu.
+// canGrow reports whether packets may be added to l. A lease that is delivered a second time never grows, because its packets bypass the
+// credit that the entry node lends. The caller holds l.mu.
 func (l *openLease) canGrow() bool {
 	return l.laneHasMore && !l.hasOtherPriorities && !l.redelivered && l.batch.CanGrow()
 }
@@ -73,7 +73,7 @@ func (s *session) hasGrowthOffers() bool {
 	return len(s.growable) > 0
 }
 
-// growLeases adds one grant ahead to cb for each lease in s.growable, provided that the session has enough spare credit.
+// growLeases adds to cb a grant of further packets for each lease in s.growable, as long as the session has spare credit.
 func (s *session) growLeases(cb *commandBatch) {
 	for {
 		s.mu.Lock()
@@ -99,8 +99,8 @@ func (s *session) growLeases(cb *commandBatch) {
 	}
 }
 
-// reserveGrowth removes l from the offered leases. If enough credit is free, it reserves credit for more packets. It
-// returns the grant's size and the sequence of the lease's current last packet. The caller holds s.mu.
+// reserveGrowth removes l from the leases that wait for more packets, and reserves credit for those packets if enough is free. It returns
+// the grant's size and the sequence of the lease's current last packet. The caller holds s.mu.
 func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq) {
 	s.withdrawGrowth(l)
 	sizes := s.grantSizes()
@@ -121,8 +121,8 @@ func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq
 	return n, l.batch.Last()
 }
 
-// pickAhead returns l's lane, so that a grant ahead can be proposed for it. It returns nil if the partition or the
-// group does not allow such a grant now. The lane is leased, so it is not in the ready window.
+// pickAhead returns l's lane, for a grant that adds packets to l. It returns nil if the partition or the group does not allow that now. The
+// lane is built here, because a leased lane is not among the ready lanes.
 func (s *session) pickAhead(l *openLease) *pickedLane {
 	pl, allowed := l.leader, false
 	err := pl.partition.View(func(m *repository.View) error {

@@ -69,7 +69,7 @@ func TestNextPacketsArriveBeforeTheLeaseIsSettled(t *testing.T) {
 	})
 }
 
-// A lease grows only after the worker has held it for the duration of a grant. A faster worker gets a larger next lease instead.
+// A grant takes 10 ms. Settlements in a lease's first 10 ms must not add packets to the lease, but a later settlement must.
 func TestLeaseGrowsOnlyIfTheWorkerIsSlowerThanTheLog(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		w := d.open(growing)
@@ -124,8 +124,8 @@ func TestWhichLeasesExceedTheGroupsBatch(t *testing.T) {
 	}
 }
 
-// Each case interrupts a lease while a grant ahead is in flight. The lane must continue at once with its first
-// unsettled packet, and no attempt may be counted for the added packets.
+// Each case interrupts a lease while a grant that adds packets to it is in flight. The lane must continue at once with its first unsettled
+// packet, and no attempt may be counted for the added packets.
 func TestGrantAheadIsOvertaken(t *testing.T) {
 	for name, c := range map[string]struct {
 		overtake func(d *deliveryHarness, w *testWorker, held []Delivery, release func())
@@ -193,7 +193,7 @@ func TestLeaseGrewWhileTheLeaderWasAway(t *testing.T) {
 	})
 }
 
-// An on-demand session notifies its entry node when a lease can grow, and returns the credit that it does not use.
+// The session gets credit only on request. It must signal when its lease could take more packets, and return any unused credit.
 func TestLeaseGrowsOnDemand(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		cfg := growing
@@ -226,7 +226,7 @@ func TestAdditionThatWasNeverHandedOutIsNotCharged(t *testing.T) {
 	})
 }
 
-// After a failure, the session returns the credit of the undelivered packets. Extra packets use no credit, so they must not be counted.
+// A lease has grown by more packets than it used credit for. When a packet fails, the session must return only the credit that it got.
 func TestFailureReturnsOnlyTheCreditThatWasLent(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		cfg := growing

@@ -10,13 +10,13 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// isLimited reports whether grants for this window's lanes may need a share of the group's limits.
+// isLimited reports whether a limit or a hold of the group may restrict grants in this partition.
 func (w *readyWindow) isLimited() bool {
 	b := w.borrower.Load()
 	return hasLimits(w.g.cfg.Load()) || b != nil && b.inForce.Load()
 }
 
-// admission is the share that is reserved for one grant. The zero value means that the grant needs no share.
+// admission is the part of a group's limits that is reserved for one grant. It is zero if no limit applies.
 type admission struct {
 	borrower *borrower
 	charge   repository.Amount
@@ -52,8 +52,8 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 	return head, nil
 }
 
-// admit reserves share for a grant, and returns how many of the wanted packets may be granted. The parameter `later` counts the
-// lanes that were picked after l. If admit returns 0, the window is blocked, and the caller must put l and those lanes back.
+// admit reserves a part of the group's limits for a grant of l, and returns how many packets may be granted. If it returns 0, the caller
+// must put back l and the lanes that were picked after l. The parameter `later` is the number of those lanes.
 func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later int, inTurn bool) (n int, x admission, err error) {
 	if w.g.cfg.Load().Budget > 0 {
 		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget {
@@ -69,8 +69,8 @@ func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later
 	return n, x, err
 }
 
-// reserve returns how many of the claim's packets may be granted. mayWait is false if a session asks for more packets of a lane
-// that it is finishing. If the group allows only one packet per lease, such a lane gets no packets, because its turn is over.
+// reserve returns how many of the requested packets fit into the group's limits. mayWait is false if a session wants to continue a lane
+// that it already holds. If the group allows only one packet per lease, that request gets 0, so that other lanes go next.
 func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, mayWait bool) (n int, err error) {
 	b, d := w.borrower.Load(), pl.service
 	if b == nil {
@@ -98,7 +98,7 @@ func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, 
 	return n, err
 }
 
-// continueLimited does the last part of continueLane if the group has limits. The caller must have reserved credit for n packets.
+// continueLimited grants a session up to n more packets of its lane, within the group's limits. Credit for n packets must be reserved.
 func (s *session) continueLimited(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool) {
 	var x admission
 	admitted, _ := x.reserve(p.leader, p.w, lease.Claim{Repo: p.lane.Repo, Cost: 1, Packets: n}, false) // the lane's next grant handles any error
@@ -124,7 +124,7 @@ func (x *admission) release() {
 	}
 }
 
-// addAdmittedGrant calls addGrant, and attaches the reserved share to the grant.
+// addAdmittedGrant adds a grant to cb, together with its reservation in the group's limits.
 func (s *session) addAdmittedGrant(cb *commandBatch, p *pickedLane, requester *Connection, n int, leaseMs uint32, inTurn bool, x *admission) {
 	s.addGrant(cb, p, requester, grantSize{n, n}, leaseMs, inTurn)
 	op := cb.grants[len(cb.grants)-1]
@@ -133,7 +133,7 @@ func (s *session) addAdmittedGrant(cb *commandBatch, p *pickedLane, requester *C
 	}
 }
 
-// takeServedLane takes the lane for which share is set aside, so that no other lane takes its turn. The
+// takeServedLane takes the lane that has waited for the group's limits and may now be granted, so that no other lane overtakes it. The
 // caller holds the leader's lock.
 func (w *readyWindow) takeServedLane(r repository.Priority) (l *lease.ReadyLane, ok bool) {
 	b := w.borrower.Load()
@@ -150,7 +150,7 @@ func (w *readyWindow) takeServedLane(r repository.Priority) (l *lease.ReadyLane,
 	return l, ok
 }
 
-// servedAmong returns the repository of the picked lane for which share is set aside. It returns "" if there is no such lane.
+// servedAmong looks among the picks for the lane that has waited for the group's limits and goes first. It returns its repository, or "".
 func (b *borrower) servedAmong(picks []pickedLane) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -161,7 +161,7 @@ func (b *borrower) servedAmong(picks []pickedLane) string {
 	return ""
 }
 
-// endTurn frees any share that is still set aside for a picked lane. Such share remains if the lane got no grant.
+// endTurn frees the part of the group's limits that is still reserved for a picked lane, in case the lane got no grant.
 func (b *borrower) endTurn(repo string) {
 	if repo == "" {
 		return
@@ -172,9 +172,9 @@ func (b *borrower) endTurn(repo string) {
 	b.wake()
 }
 
-// recharge moves the charges of redelivered leases to the current time, because the worker may only now call the
-// rate-limited provider. If recharge returns true, finish is called again after the command is applied. The delivery
-// waits for the command, because an earlier settlement would leave the charge at its old time.
+// recharge makes leases that are delivered again count against the group's rate and budget from now, because the worker may start their
+// packets only now. If it returns true, it has proposed a command, and calls r.finish once that is applied. The delivery must wait for the
+// command: if the worker settled first, the leases would still count from their old time.
 func (r *leaseHold) recharge(now time.Duration) bool {
 	s, pl := r.s, r.leader
 	if c := s.g.cfg.Load(); c.RateLimit|c.Budget == 0 {
@@ -202,7 +202,7 @@ func (r *leaseHold) recharge(now time.Duration) bool {
 	return true
 }
 
-// slotTransit is the time that a freed in-flight slot may need to move to another partition. The move takes a few raft entries.
+// slotTransit is how long another partition may need to learn that a limit on packets in flight has room again: a few raft commits.
 const slotTransit = 250 * time.Millisecond
 
 // PullWait adjusts the waiting time that a pull has requested. If the group limits its packets in flight, the result is

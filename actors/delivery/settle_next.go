@@ -75,8 +75,8 @@ func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *r
 	return x, extras, refusal
 }
 
-// noRoomForNext refuses next packets if the backlog or the namespace has reached twice its normal limit. With the
-// normal limit, workers could never empty a full backlog if every settlement publishes a next packet.
+// noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. At the normal
+// limit, a full backlog would refuse every settlement that publishes a packet, so workers could never empty it.
 func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
 	ns := namespace.Of(repo)
 	if u := m.NamespaceUsage(ns); u.Limit > 0 && (u.Stored-min(u.Spare, u.Stored)+u.Elsewhere)/2 >= u.Limit {

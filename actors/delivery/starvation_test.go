@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// A worker that takes one packet at a time must get lanes of every priority and every partition. Each heartbeat
-// makes its session search for lanes without credit, and those searches must not affect the rotation.
+// A worker that takes one packet at a time must get lanes of every priority and every partition. Its heartbeats make the session look for
+// lanes while it has no credit. That must not advance the round-robin, or some lanes would always be skipped.
 func TestNoPriorityOrPartitionStarves(t *testing.T) {
 	for _, variant := range []string{"", "canary"} {
 		for _, partitions := range []int{1, 2, 3, 4} {

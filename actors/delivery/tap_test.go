@@ -54,7 +54,7 @@ func (p *partitionTap) StoredPayload(ref repository.Ref, dst []byte) ([]byte, er
 	return data, err
 }
 
-// Payload is like StoredPayload, but returns the unpacked packet.
+// Payload returns the decompressed packet, or the fault that the test has configured.
 func (p *partitionTap) Payload(ref repository.Ref, dst []byte) ([]byte, error) {
 	data, err := p.StoredPayload(ref, nil)
 	if err != nil {

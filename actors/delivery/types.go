@@ -165,7 +165,7 @@ const OverheadBytes = 96
 // Size returns an upper bound on the size of the encoded delivery. It counts the packet at its unpacked size.
 func (d *Delivery) Size() int { return d.HeadSize() + wire.UnpackedSize(d.Packet) }
 
-// HeadSize is like Size, but does not count the packet.
+// HeadSize returns an upper bound on the size of the encoded delivery without its packet.
 func (d *Delivery) HeadSize() int {
 	n := OverheadBytes
 	if d.Superseded > 0 {

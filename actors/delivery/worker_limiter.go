@@ -35,8 +35,8 @@ func (s *session) takeTokens(want int) (allowed int, ok bool) {
 	return allowed, ok
 }
 
-// limitReserved takes up to n tokens, one for each unit of reserved credit, and returns the number taken. It frees the
-// credit for which no token was available.
+// limitReserved applies the rate limits to n packets for which credit is reserved. It returns how many may be granted now, and frees the
+// credit of the others.
 func (s *session) limitReserved(requester *Connection, n int) int {
 	allowed, ok := s.takeTokens(n)
 	if allowed < n {
@@ -65,7 +65,7 @@ func (t *workerLimiter) tokens(s *session, now time.Time) (n int, ok bool) {
 	return t.bucket.tokens(now, t.Rate()*s.g.service.ledFraction()), true
 }
 
-// take takes tokens from the worker's rate limit. Its arguments and results are the same as for groupLimiter.take.
+// take takes up to the requested number of tokens from the worker's rate limit. If there is none, ok is false and s is woken later.
 func (t *workerLimiter) take(s *session, want int) (n int, ok bool) {
 	if s.g.cfg.Load().WorkerRate == 0 {
 		return want, true

@@ -135,7 +135,7 @@ func (r *workerRegistry) remove(m *workerRecord) {
 	delete(r.known, m.workerKey)
 }
 
-// unlist takes a record out of withoutSession, if it is there. The caller holds r.mu.
+// unlist removes a worker from the list of workers without a session, if it is there. The caller holds r.mu.
 func (r *workerRegistry) unlist(m *workerRecord) {
 	if m.withoutSessionElement != nil {
 		r.withoutSession.Remove(m.withoutSessionElement)

@@ -120,7 +120,6 @@ func (d *Service) Workers(q WorkerQuery) (out []*peerv1.KnownWorker, more bool) 
 	return out, more
 }
 
-// proto converts the description to its protobuf message. It returns nil if w is nil.
 func (w *WorkerDescription) proto(variant string) *peerv1.WorkerSelf {
 	if w == nil {
 		return nil

@@ -23,9 +23,8 @@ type LeasedPacket struct {
 	extras      *Extras // the optional parts of the packet's settlement; usually nil
 }
 
-// Batch tracks the packets of one lease, in order. A worker settles them in any order, but Apply
-// accepts only a done prefix and at most one failure. So the Batch holds settlements back until
-// they extend that prefix.
+// Batch tracks the packets of one lease, in order. A worker settles them in any order. But Apply accepts only consecutive successes from the
+// first unsettled packet on, followed by at most one failure. So the Batch holds a settlement back until all earlier packets are settled.
 //
 // This file handles the delivery and the end of a batch. batch_settle.go handles the worker's settlements,
 // batch_step.go builds the commands to propose, and batch_grow.go adds later packets.

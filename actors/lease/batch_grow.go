@@ -20,8 +20,8 @@ func (b *Batch[T]) Grow(items []repository.GrantedPacket, extra int) {
 	b.stopIndex = len(b.items)
 }
 
-// GrowUnwanted is like Grow, but the added packets are never delivered and use no credit. They are released when
-// the lease's earlier packets are settled.
+// GrowUnwanted appends packets that Apply has added to the lease, but that must not be delivered. They use no credit, and return to the
+// lane when the lease's earlier packets are settled.
 func (b *Batch[T]) GrowUnwanted(items []repository.GrantedPacket) {
 	for i := range items {
 		b.items = append(b.items, LeasedPacket{GrantedPacket: items[i], creditFreed: true})

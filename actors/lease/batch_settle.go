@@ -70,7 +70,7 @@ func (b *Batch[T]) Settle(seq repository.Seq, o SettleOutcome, why FailureDetail
 	return b.SettleWith(seq, o, why, result, nil, ticket)
 }
 
-// SettleWith is like Settle, and also stores the settlement's extras. A repeated settlement does not replace them.
+// SettleWith records a worker's settlement of one packet, with any cost, hold or next packets. A repeat does not replace these extras.
 func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDetail, result []byte, extras *Extras, ticket T) (v Verdict, freed int) {
 	at, ok := b.find(seq)
 	switch {
@@ -161,8 +161,8 @@ func (b *Batch[T]) ReleaseUndelivered() (freed int) {
 	return b.stopAt(b.delivered)
 }
 
-// ReleaseUnsettled gives the first unsettled packet and all later packets back to the lane, even if they were delivered.
-// Call it when the worker reports that it will not process them. The argument has the meaning of FailureDetail.Unstarted.
+// ReleaseUnsettled gives the first unsettled packet and all later packets back to the lane, even if they were delivered. Call it when the
+// worker reports that it will not process them. Pass true if the worker has started none of them.
 func (b *Batch[T]) ReleaseUnsettled(unstarted bool) (freed int) {
 	if b.ended {
 		return 0

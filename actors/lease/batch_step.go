@@ -61,14 +61,13 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 	return s, true
 }
 
-// addExtras copies a settlement's cost and hold into the step. One cost per step is enough, because a group that has a budget gets only one packet per lease.
+// addExtras copies a settlement's cost and hold into the command. One cost is enough: with a budget, a lease has only one packet.
 func (s *Step) addExtras(x *Extras) {
 	if x != nil {
 		s.Cost, s.HoldGroup = x.Cost, x.HoldGroup
 	}
 }
 
-// next returns the packets that the item's settlement publishes.
 func (it *LeasedPacket) next() []repository.PublishPacket {
 	if it.extras == nil {
 		return nil
@@ -76,7 +75,6 @@ func (it *LeasedPacket) next() []repository.PublishPacket {
 	return it.extras.Next
 }
 
-// stepBytes returns the size of the item's result and next packets.
 func (it *LeasedPacket) stepBytes() int {
 	n := len(it.result)
 	for _, p := range it.next() {
@@ -85,9 +83,9 @@ func (it *LeasedPacket) stepBytes() int {
 	return n
 }
 
-// Overtake abandons the step in flight if all later packets are done too. NextStep can then complete the lease without
-// waiting. The new step includes the abandoned step's packets, so it does not matter whether the abandoned step is applied
-// earlier, later or never. Overtake does nothing if there are results or extras, because they would be written twice.
+// Overtake stops waiting for the settle command in flight if all later packets are done too. NextStep then returns a command that completes
+// the lease. It repeats the first command's packets, so it does not matter when or whether the first is applied. Overtake does nothing if a
+// settlement has a result, a cost, a hold or next packets, because these would be written twice.
 func (b *Batch[T]) Overtake() {
 	if !b.stepInFlight || b.stepEnd == len(b.items) || b.stopIndex < len(b.items) {
 		return

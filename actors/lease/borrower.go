@@ -7,20 +7,20 @@ import (
 )
 
 const (
-	// recentPeriod is the period over which a Borrower measures its demand.
+	// recentPeriod is the period over which a Borrower measures how much of the group's limits its partition uses.
 	recentPeriod = 100 * time.Millisecond
-	// Unused share is kept for keepIdle after the last grant, so that the next packet needs no loan. While lanes are
-	// ready, the share is kept for keepReady, because those lanes will use it as soon as a worker is free.
+	// A partition keeps the unused part of a borrowed limit for keepIdle after its last grant, so that the next packet needs no new loan.
+	// While lanes are ready, it keeps that part for keepReady, because they will use it as soon as a worker is free.
 	keepIdle  = time.Second
 	keepReady = 10 * time.Second
 )
 
-// Borrower decides which grants fit into one partition's share of a group's limits, how much share to request from the
-// group's home, and how much to return. Apply enforces the share. The Borrower only avoids grants that Apply would
-// refuse, and keeps the turns fair.
+// Borrower manages one partition's "share": the part of a group's cluster-wide limits that it has borrowed from the lending partition (the
+// "home"). It decides which grants fit, and how much to request or return. Apply enforces the share. The Borrower only avoids grants that
+// Apply would refuse, and keeps the order of lanes fair.
 //
-// The first lane that does not fit gets a ticket and waits. No other lane is granted meanwhile. Once there is enough
-// share, the lane is "served": the share that it needs is set aside until a session picks the lane.
+// The first lane that does not fit waits, under a new number (a "ticket"). No other lane is granted meanwhile. Once enough is borrowed, the
+// lane is "served": the amount that it needs is set aside until a session picks the lane.
 //
 // Each repository.Allowance argument must be current: no entry may be applied during the call.
 type Borrower struct {
@@ -50,7 +50,7 @@ type Borrower struct {
 	recent, before repository.Amount
 }
 
-// Claim is a request for the first packets of a lane. The zero value means no claim.
+// Claim is a request to grant a lane's first packets within the group's limits. The zero value means no request.
 type Claim struct {
 	Repo     string
 	Priority repository.Priority
@@ -58,7 +58,7 @@ type Claim struct {
 	Cost uint32
 	// Packets is the maximum size of the grant. Lanes counts the other ready lanes.
 	Packets, Lanes int
-	// InTurn has the same meaning as repository.Grant.InTurn.
+	// InTurn lets the lane's lower priorities go first occasionally, so that they do not starve.
 	InTurn bool
 
 	free bool // true if the lane needs no share; set by Borrower.Pass
@@ -69,7 +69,7 @@ func NewBorrower(now time.Duration) *Borrower {
 	return &Borrower{cap: noCaps(), priority: repository.PriorityNormal, usedAt: now}
 }
 
-// need returns the share that one packet needs of each active limit.
+// need returns how much of each active limit one packet uses.
 func (c *Claim) need(a *repository.Allowance) (x repository.Amount) {
 	for r, limit := range a.Limit {
 		if limit > 0 && c.Repo != "" && !c.free {
@@ -84,7 +84,7 @@ func (b *Borrower) spare(a *repository.Allowance, r int) uint64 {
 	return minus(min(a.Share[r], a.Limit[r]), a.Used[r]+b.reserved[r]+b.returning[r])
 }
 
-// usable returns the unused share of resource r that the partition need not return to the home.
+// usable returns how much of limit r the partition has borrowed, has not used, and may keep.
 func (b *Borrower) usable(a *repository.Allowance, r int) uint64 {
 	if b.overdrawn {
 		return 0
@@ -92,7 +92,7 @@ func (b *Borrower) usable(a *repository.Allowance, r int) uint64 {
 	return min(b.spare(a, r), max(minus(b.cap[r], a.Used[r]+b.reserved[r]), b.turn[r]))
 }
 
-// fitting returns how many of the claim's packets fit into the share that is not set aside for the served lane.
+// fitting returns how many of c's packets fit into the borrowed limits, without the amount set aside for a lane that has waited.
 func (b *Borrower) fitting(a *repository.Allowance, c *Claim) uint64 {
 	if a.Held {
 		return 0
@@ -109,7 +109,7 @@ func (b *Borrower) fitting(a *repository.Allowance, c *Claim) uint64 {
 	return n
 }
 
-// Reserve reserves share for a grant, and returns how many packets the grant may have. The caller must pass the
+// Reserve reserves a part of the borrowed limits for a grant, and returns how many packets the grant may have. The caller must pass the
 // returned charge to Release when the grant has been applied or has failed.
 func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) (packets int, charge repository.Amount) {
 	if b.EndTurn(c.Repo) {
@@ -132,7 +132,7 @@ func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) 
 	return int(n), charge
 }
 
-// Wait creates a new ticket for a lane, which then waits for more share. It returns false if another lane is already waiting.
+// Wait makes a lane wait until the partition has borrowed enough for it. It returns false if another lane is already waiting.
 func (b *Borrower) Wait(c Claim) bool {
 	if b.waiting.Repo != "" {
 		return false
@@ -145,7 +145,6 @@ func (b *Borrower) Wait(c Claim) bool {
 	return true
 }
 
-// advance starts a new period of measurement if one is due.
 func (b *Borrower) advance(now time.Duration) {
 	switch period := int64(now / recentPeriod); {
 	case period == b.period+1:
@@ -155,17 +154,17 @@ func (b *Borrower) advance(now time.Duration) {
 	}
 }
 
-// Release ends a reservation.
+// Release frees the amount that Reserve has reserved for a grant.
 func (b *Borrower) Release(charge repository.Amount) {
 	for r, n := range charge {
 		b.reserved[r] -= n
 	}
 }
 
-// Waiting returns the lane that waits for share. No other lane may be picked until this lane is served.
+// Waiting returns the lane that waits until the partition has borrowed more of the limits. No other lane may be picked meanwhile.
 func (b *Borrower) Waiting() Claim { return b.waiting }
 
-// Queued reports whether the home has answered that the waiting lane cannot get share now. If so, it also returns the exhausted resource.
+// Queued reports whether the lending partition has answered that the waiting lane must wait longer, and which limit is exhausted.
 func (b *Borrower) Queued() (lacks repository.Resource, ok bool) {
 	return b.lacks, b.queued && b.waiting.Repo != ""
 }
@@ -177,20 +176,20 @@ func (b *Borrower) SetCost(repo string, cost uint32) {
 	}
 }
 
-// Served returns the lane that should be picked first, or "".
+// Served returns the lane that has waited and now fits into the limits, or "". Sessions should pick this lane first.
 func (b *Borrower) Served() string { return b.served.Repo }
 
-// MarkPicked records that a session has picked the served lane. The caller must then call Reserve or EndPick.
+// MarkPicked records that a session has picked the lane that Served returned. The caller must then call Reserve or EndPick.
 func (b *Borrower) MarkPicked() { b.picked = true }
 
-// EndPick ends the turn of a picked lane. It does nothing if the lane has been refused since the pick and has received a new turn.
+// EndPick frees the amount set aside for a picked lane. It does nothing if the lane has waited again since, and has a new amount.
 func (b *Borrower) EndPick(repo string) {
 	if b.picked {
 		b.EndTurn(repo)
 	}
 }
 
-// Withdraw ends a lane's wait or turn. Call it when the lane has no packet to grant.
+// Withdraw makes a lane stop waiting, and frees any amount set aside for it. Call it when the lane has no packet to grant.
 func (b *Borrower) Withdraw(repo string) {
 	if b.waiting.Repo == repo {
 		b.waiting = Claim{}
@@ -198,7 +197,7 @@ func (b *Borrower) Withdraw(repo string) {
 	b.EndTurn(repo)
 }
 
-// EndTurn frees the share that was set aside for a lane, and reports whether there was any.
+// EndTurn frees the part of the limits that was set aside for a lane, and reports whether there was any.
 func (b *Borrower) EndTurn(repo string) bool {
 	if b.served.Repo != repo {
 		return false
@@ -207,7 +206,7 @@ func (b *Borrower) EndTurn(repo string) bool {
 	return true
 }
 
-// Answered records the home's answer to q. Call it after the answer's loan has been applied.
+// Answered records the lending partition's answer to q. Call it after the answer's loan has been applied.
 func (b *Borrower) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAnswer) {
 	if x.ByPriority && !b.byPriority { // keep only the served lane's share, because the earlier loan ignored priorities
 		b.turn = b.served.need(a)
@@ -224,8 +223,8 @@ func (b *Borrower) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAn
 	}
 }
 
-// Serve sets share aside for the waiting lane if its first packet fits now. Otherwise Serve ends the partition's turn,
-// because two partitions could deadlock if each kept a part of the share that it needs.
+// Serve sets a part of the limits aside for the waiting lane if its first packet fits now. Otherwise the partition gives up its right to
+// keep what was lent for that lane. Two partitions could deadlock if each kept a part of what both need.
 func (b *Borrower) Serve(a *repository.Allowance, now time.Duration) {
 	if b.waiting.Repo == "" || b.picked {
 		return
@@ -238,8 +237,8 @@ func (b *Borrower) Serve(a *repository.Allowance, now time.Duration) {
 	}
 }
 
-// GiveBack reports whether share should be returned to the home. If so, it also returns the value for Borrow.Keep, and the caller must
-// call GaveBack after the borrow command has ended. The parameter `ready` is true if the partition has lanes for the group's workers.
+// GiveBack reports whether the partition should return some of its borrowed limits, and how much unused capacity to keep. If so, propose a
+// borrow command, and call GaveBack when it has ended. Set `ready` if the partition has lanes for the group's workers.
 func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Duration) (keep repository.Amount, due bool) {
 	b.advance(now)
 	idle, patience := now-b.usedAt, b.patience()
@@ -272,7 +271,7 @@ func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Durati
 // GaveBack records that the command requested by GiveBack has ended.
 func (b *Borrower) GaveBack() { b.returning = repository.Amount{} }
 
-// Request returns the request to send to the home. Call it only when GiveBack has no share to return.
+// Request returns the request to send to the lending partition. Call it only when GiveBack has nothing to return.
 func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
 	q := ShareRequest{Loan: a.Loan, Cap: b.cap, Overdrawn: b.overdrawn, Priority: b.priority, More: b.more}
 	asks := b.waiting.Repo != "" && !b.picked && !a.Held

@@ -6,20 +6,20 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Fronts describes the ready lanes that a partition's workers could take next.
+// Fronts names the lane at the front of each priority's queue of ready lanes, in one partition.
 type Fronts struct {
 	// Repos holds, for each priority, the first ready lane or "". Lanes is the total number of ready lanes.
 	Repos [repository.Priorities]string
 	Lanes int
-	// Split is true if a variant divides the lanes between two kinds of workers.
+	// Split is true if the lanes are divided between the ordinary workers and those of a variant, such as a canary.
 	Split bool
 }
 
-// Choose selects the lane that waits for share: the first lane of the priority that has the turn. It reports whether
-// the waiting lane has changed. If so, the caller must set the new lane's cost.
+// Choose selects the lane that goes first when the group's limits allow a grant: the first lane of the priority whose turn it is. It
+// reports whether the choice has changed. If so, the caller must set the new lane's cost.
 //
-// While the home lends by priority, an active partition draws its next ticket before a worker asks for a lane.
-// Otherwise the worker would take a less urgent lane from another partition that already has share.
+// While the limits are lent by priority, an active partition starts to borrow for its next lane before a worker asks for one. Otherwise the
+// worker would take a less urgent lane from another partition that has already borrowed enough.
 func (b *Borrower) Choose(a *repository.Allowance, f Fronts, now time.Duration) (changed bool) {
 	if b.waiting.Repo != "" {
 		f.Repos[b.waiting.Priority] = b.waiting.Repo
@@ -46,8 +46,8 @@ func (b *Borrower) Choose(a *repository.Allowance, f Fronts, now time.Duration) 
 	return changed
 }
 
-// Pass marks the chosen lane as served but sets no share aside, because none of its packets needs share. A session must
-// still pick the lane, because otherwise it would stay ready and take the turn of every lane that begins to wait.
+// Pass lets a lane go next without reserving any of the limits, because it has no packet that would use them. A session must still pick the
+// lane. Otherwise it would stay ready, and would be chosen again in place of every lane that begins to wait.
 func (b *Borrower) Pass(repo string) {
 	if b.Withdraw(repo); !b.picked {
 		b.served = Claim{Repo: repo, free: true}
@@ -62,7 +62,7 @@ func (b *Borrower) readyPriorities() *[repository.Priorities]int {
 	return &ready
 }
 
-// patience returns how long share and turns stay reserved if lanes are ready but no worker takes them.
+// patience returns how long the partition keeps its borrowed limits if lanes are ready but no worker takes them.
 func (b *Borrower) patience() time.Duration {
 	if b.fronts.Split { // the ready lanes may be for the variant's workers while the stable workers are idle, or the reverse
 		return keepIdle

@@ -53,8 +53,8 @@ func (x *LargeLeaseLimit) Sizes(batch, most int, extra bool) Sizes {
 	return z
 }
 
-// Grown returns the maximum number of packets to which a lease may grow. As with any large lease, the worker must be
-// able to settle them within largeLeaseTime.
+// Grown returns the maximum number of packets to which a lease may grow. It depends on the worker's speed, because the worker must be able
+// to settle all of them within largeLeaseTime.
 func (x *LargeLeaseLimit) Grown() int { return min(x.packets, maxGrownLease) }
 
 // Sizes are the limits of a worker's grants, in packets.

@@ -6,18 +6,17 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Lender queues the partitions that want to borrow a share of a group's limits. It runs on the leader of the group's
-// home. The zero value is an empty queue. A new leader starts with an empty queue, which the partitions fill again.
+// Lender queues the partitions that want to borrow a part of a group's cluster-wide limits. It runs on the leader of the one partition that
+// manages these limits. The zero value is an empty queue. After a change of leader, the partitions ask again.
 //
-// Tickets are served in order of arrival. Free share is reserved for a ticket until its whole need is covered, so that
-// cheap packets cannot starve an expensive packet. While a ticket waits, the remainder of the limit is divided equally
-// into caps for the other partitions. A busy partition can therefore reuse its part without a request, and a small
-// limit moves from partition to partition.
+// Requests are served in order of arrival. Free capacity is reserved for a request until its whole need is covered, so that cheap packets
+// cannot starve an expensive packet. Meanwhile each other partition may keep an equal part of the remaining limit (its "cap"). A busy
+// partition can so reuse its part without asking, and a small limit moves from partition to partition.
 //
 // These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities.
 type Lender struct {
 	askers []asker
-	// These two fields schedule the priorities' turns, like the fields of the same names in PriorityScheduler.
+	// These fields implement weighted turns: the priority with the lowest due value goes next. virtualTime is the latest turn's value.
 	virtualTime uint64
 	due         [repository.Priorities]uint64
 }
@@ -28,7 +27,7 @@ type asker struct {
 	lastNeed, lastWant repository.Amount // Need and Want of the partition's latest ticket
 }
 
-// Put records a partition's latest request. A new ticket goes to the end of the queue.
+// Put records a partition's latest request. A request for a new wait (a new q.Ticket) goes to the end of the queue.
 func (l *Lender) Put(p repository.PartitionID, q *ShareRequest) {
 	x, i := asker{p, *q, q.Need, q.Want}, slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p })
 	if i >= 0 && q.Ticket == 0 {
@@ -47,16 +46,16 @@ func (l *Lender) Remove(p repository.PartitionID) {
 	l.askers = slices.DeleteFunc(l.askers, func(x asker) bool { return x.partition == p })
 }
 
-// Home is the applied state of a group's home.
+// Home is the applied state of a group's home: the partition that lends the group's limits to all partitions.
 type Home struct {
 	Group repository.GroupID
-	// Limit holds the group's limits. Its value for trial packets is 0, because a partition may not reuse that share.
+	// Limit holds the group's limits. The limit on trial packets after a hold is 0 here, because each trial must be borrowed anew.
 	Limit repository.Amount
-	// Free is the share that no partition has borrowed or used.
+	// Free is the part of each limit that no partition has borrowed or used.
 	Free repository.Amount
-	// Overdrawn means that the partitions together exceed a limit, because the limit was lowered or because they have debts.
+	// Overdrawn means that the partitions together exceed a limit, because it was lowered or they used more than they borrowed.
 	Overdrawn bool
-	// Account returns a partition's loan, and the debt that it has reported.
+	// Account returns a partition's loan. If the partition has reported using more than that, debt is the reported use.
 	Account func(repository.PartitionID) (loan repository.Loan, debt repository.Amount)
 }
 
@@ -120,8 +119,8 @@ func (x *account) asks() bool { return x.lack != repository.Amount{} }
 
 func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
 
-// openAccounts returns the accounts in the queue's order, and the share that will be free once all returned share is recorded.
-// The last result also considers debts that are not applied yet, so that the other partitions stop one raft entry sooner.
+// openAccounts returns one account for each queued request, and how much of each limit will be free once all returns are recorded. The last
+// result also counts excess use that is reported but not yet applied, so that the other partitions stop sooner.
 func (l *Lender) openAccounts(h *Home) (accounts []account, free repository.Amount, overdrawn bool) {
 	accounts, free, overdrawn = make([]account, len(l.askers)), h.Free, h.Overdrawn
 	var debts repository.Amount
@@ -170,8 +169,8 @@ func serveInOrder(accounts []account, free repository.Amount) {
 	}
 }
 
-// serve lends the share that the account needs, plus a part of the remaining free share. If too little is free, serve reserves
-// the available share instead. The last argument is the number of tickets that remain to be served, including this ticket.
+// serve lends the amount that the partition needs, plus a part of the remaining free amount. If too little is free, serve reserves all of
+// it for this partition. The last argument counts the requests that remain to be served, including this one.
 func (x *account) serve(free *repository.Amount, waiters int) {
 	for r, lack := range x.lack {
 		x.short[r] = lack > free[r]
@@ -185,8 +184,8 @@ func (x *account) serve(free *repository.Amount, waiters int) {
 	}
 }
 
-// setCaps sets the cap in each answer. It reports whether all partitions already know their caps, which means that
-// they have returned all the share that they can.
+// setCaps writes into each answer how much of each limit the partition may keep (its cap). It reports whether all partitions already know
+// their caps, which means that they have returned all that they can.
 func setCaps(h *Home, accounts []account, byPriority, overdrawn bool) (settled bool) {
 	settled = true
 	for r := range h.Limit {
@@ -210,7 +209,7 @@ func setCaps(h *Home, accounts []account, byPriority, overdrawn bool) (settled b
 	return settled
 }
 
-// mustLearnCap reports whether the partition must be answered now, because it would otherwise keep too much share. News of a higher cap can wait.
+// mustLearnCap reports whether the partition must be answered now, because it would otherwise keep too much of limit r.
 func (x *account) mustLearnCap(r int) bool {
 	return x.answer.Cap[r] < min(x.Cap[r], x.share[r]) || x.answer.Overdrawn && !x.Overdrawn && x.share[r] > 0
 }

@@ -7,23 +7,22 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// When the partitions' highest priorities differ, the Lender divides the free share among the priorities by their
-// weights (see strides). Partitions with the same priority take turns. In this mode a partition may not reuse its
-// share, so that the Lender counts every packet.
+// When the partitions' highest priorities differ, the Lender divides the free part of the limits among the priorities by weight. Partitions
+// with the same priority take turns. A partition must then borrow anew for each packet, so that the Lender counts all.
 //
-// A partition has no ticket for a moment after it was served. If the partition has more packets, the Lender reserves
-// its priority's turns. Otherwise a single urgent partition would get no more share than any other partition.
+// After a partition has got a loan, its next request takes a moment to arrive. If it has more packets, the Lender reserves its priority's
+// turns meanwhile. Otherwise a single urgent partition would get no more than any other partition.
 
-// planSteps is the approximate number of parts into which a large free share is divided for lending.
+// planSteps is the approximate number of portions in which a large free amount is lent, so that the priorities can take turns.
 const planSteps = 256
 
-// hasMixedPriorities reports whether the partitions that have or want share differ in their priority.
+// hasMixedPriorities reports whether the partitions that are borrowing differ in the priority of their packets.
 func (l *Lender) hasMixedPriorities() bool {
 	first := slices.IndexFunc(l.askers, func(x asker) bool { return !x.Last })
 	return first >= 0 && slices.ContainsFunc(l.askers, func(x asker) bool { return !x.Last && x.Priority != l.askers[first].Priority })
 }
 
-// serveByPriority divides the free share among all accounts by priority.
+// serveByPriority divides the free part of the limits among the partitions, weighted by priority.
 func (l *Lender) serveByPriority(accounts []account, free repository.Amount) {
 	for r, stride := range strides { // a priority's first turn is due after one stride
 		l.due[r] = max(l.due[r], stride)
@@ -61,7 +60,7 @@ func (l *Lender) serveByPriority(accounts []account, free repository.Amount) {
 	}
 }
 
-// queuesByPriority returns, for each priority, the accounts that have a ticket. If there are none, it uses an account that will soon have a ticket.
+// queuesByPriority returns, for each priority, the partitions that wait for a loan. If none waits, it lists one that will ask soon.
 func queuesByPriority(accounts []account) (queues [repository.Priorities][]*account) {
 	for i := range accounts {
 		if x := &accounts[i]; x.asks() {
@@ -76,7 +75,7 @@ func queuesByPriority(accounts []account) (queues [repository.Priorities][]*acco
 	return queues
 }
 
-// nextPart returns the number of packets for which the account gets share in its next turn.
+// nextPart returns for how many packets the partition gets a loan in its next turn.
 func (x *account) nextPart(free *repository.Amount) uint64 {
 	if x.packets == 0 {
 		return 1
@@ -90,8 +89,8 @@ func (x *account) nextPart(free *repository.Amount) uint64 {
 	return n
 }
 
-// take subtracts the share for n packets from the free share, and lends it if the account has a ticket. If too little
-// is free, take reserves the available share and returns false.
+// take subtracts the amount for n packets from the free amount, and lends it if the partition waits for a loan. If too little is free, take
+// reserves all of it and returns false.
 func (x *account) take(n uint64, free *repository.Amount) bool {
 	fits, target := true, x.target
 	for r, need := range x.lastNeed {

@@ -9,7 +9,7 @@ import (
 
 func cost(n uint64) repository.Amount { return repository.Amount{repository.ResourceCost: n} }
 
-// budgetHome returns a Home with a budget of 100. The arguments are the shares that the partitions have borrowed.
+// budgetHome returns a lender's state for a budget of 100. The arguments are the amounts that the partitions have borrowed.
 func budgetHome(shares ...uint64) *Home {
 	h := &Home{Limit: cost(100), Free: cost(100)}
 	for _, n := range shares {

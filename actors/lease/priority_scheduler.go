@@ -73,6 +73,6 @@ func (t *PriorityScheduler) Refund(r repository.Priority) {
 	t.backlogged[r] = true
 }
 
-// KeepTurn preserves a priority's next turn while its lanes wait for a limit. Such lanes do not count as ready, so the
-// priority would lose its turn. The share that arrives for these lanes would then be returned before they could use it.
+// KeepTurn preserves a priority's next turn while a group limit delays its lanes. Such lanes do not count as ready, so the priority would
+// lose its turn. The capacity that their partition borrows for them would then be returned unused.
 func (t *PriorityScheduler) KeepTurn(r repository.Priority) { t.kept[r] = true }

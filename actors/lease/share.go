@@ -6,47 +6,47 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// ShareRequest is a partition's request to a group's home for a share of the group's limits. It contains the
-// partition's whole state, so a later request replaces an earlier request.
+// ShareRequest asks for a share (a part) of a group's cluster-wide limits. A partition sends it to the partition that lends these limits.
+// It contains the sender's whole state, so a later request replaces an earlier request.
 type ShareRequest struct {
 	Loan repository.Loan
-	// Used is the share in use. It is set only if the partition has a ticket or a debt, so that ordinary grants cause no new request.
+	// Used is the amount in use. It is set only while a lane waits or the use exceeds the loan, so that ordinary grants cause no request.
 	Used repository.Amount
-	// Ticket identifies one wait for share, or is 0. Need is the unused share that the waiting lane's first packet
-	// requires. Want is the unused share that the partition could use soon.
+	// Ticket numbers a lane's wait for a loan, and is 0 if no lane waits. Need is the unused amount that this lane's first packet requires.
+	// Want is the unused amount that the partition could use soon.
 	Ticket     uint64
 	Need, Want repository.Amount
-	// Priority is the highest priority among the partition's lanes. More is true if another ticket will follow soon.
+	// Priority is the highest priority among the partition's lanes. More is true if another lane will need a loan soon.
 	Priority repository.Priority
 	More     bool
-	// The fields Cap, Overdrawn, Queued and Lacks repeat the home's last answer, so that the home can delay its reply until the answer changes.
+	// These fields repeat the lender's last answer, so that the lender can delay its reply until the answer changes.
 	Cap       repository.Amount
 	Overdrawn bool
 	Queued    bool
 	Lacks     repository.Resource
-	// Last is true if the partition neither has nor wants share. The home answers as soon as it has recorded this request.
+	// Last is true if the partition neither has nor wants a loan. The lender answers as soon as it has recorded this request.
 	Last bool
 }
 
-// ShareAnswer is the home's answer to a ShareRequest.
+// ShareAnswer is the lending partition's answer to a ShareRequest.
 type ShareAnswer struct {
 	Loan repository.Loan
-	// Cap is the share that the partition may keep and reuse. The partition must return unused share above Cap,
-	// because other partitions are waiting.
+	// Cap is how much of each limit the partition may keep and reuse. The partition must return any unused amount above Cap, because other
+	// partitions are waiting.
 	Cap repository.Amount
-	// Served is true if the loan now covers the ticket's need, even if that need exceeds Cap.
+	// Served is true if the loan now covers the waiting lane's first packet, even if that packet needs more than Cap.
 	Served bool
-	// Overdrawn means that the partitions together exceed a limit. They must then return all unused share, regardless of
-	// Cap and Served. The home then lends the remaining share again.
+	// Overdrawn means that the partitions together exceed a limit. Each must then return all that it has not used, regardless of Cap and
+	// Served. Any part of the limit that remains is then lent again.
 	Overdrawn bool
-	// ByPriority means that the home divides the share by priority, because the partitions have requested different priorities.
+	// ByPriority means that the limits are lent by priority, because the partitions' packets have different priorities.
 	ByPriority bool
-	// Queued is true if the ticket must wait until earlier charges end. The field Lacks then holds the exhausted resource.
+	// Queued is true if the lane must wait until earlier grants stop counting against a limit. Lacks then names that limit.
 	Queued bool
 	Lacks  repository.Resource
 }
 
-// noCap is used as a resource's cap if no other partition waits for that resource.
+// noCap means that a partition may keep any amount of a limit, because no other partition waits for that limit.
 const noCap = math.MaxUint64
 
 func noCaps() (x repository.Amount) {
