@@ -22,12 +22,12 @@ type faultLatch struct {
 	first   atomic.Pointer[error]
 	watcher *damageWatcher // if nil, damage found by a compaction is a fault
 	armed   atomic.Bool    // set once the store is open; before that, fatal is not called
-	// undeleted holds the paths of the replaced tables that Pebble could not delete. Pebble does not retry these deletions.
+	// undeleted holds the paths of obsolete table files that Pebble could not delete. Pebble does not retry these deletions.
 	undeleted sync.Map
 }
 
-// FaultRecorder is the part of a faultLatch that the log uses. It keeps Pebble's types out of Log: the
-// compiler would otherwise compile Pebble's generic types again in every package that uses a Log.
+// FaultRecorder remembers a store's first failed write or fsync. It is an interface to keep Pebble's types out of the raft log. Otherwise
+// the compiler would compile Pebble's generic types again in every package that uses the log.
 type FaultRecorder interface {
 	Arm() error
 	Get() error
@@ -35,7 +35,7 @@ type FaultRecorder interface {
 	FaultOr(err error) error
 }
 
-// NewFaultRecorder returns a FaultRecorder for the named store. The callback is disabled until Arm is called.
+// NewFaultRecorder returns a FaultRecorder for the named store. After Arm, the first failed write or fsync calls the given function.
 func NewFaultRecorder(store string, log *slog.Logger, fatal func(error)) FaultRecorder {
 	return &faultLatch{store: store, log: log, fatal: fatal}
 }
@@ -47,13 +47,13 @@ func (f *faultLatch) Get() error {
 	return nil
 }
 
-// Arm enables the fatal callback, and returns the fault if there already is one.
+// Arm enables the fatal callback. If a write or fsync has already failed, Arm returns that error.
 func (f *faultLatch) Arm() error {
 	f.armed.Store(true)
 	return f.Get()
 }
 
-// FaultOr returns the store's recorded fault, or err if there is no fault. The fault is preferred because it says more than Pebble's later errors.
+// FaultOr returns the store's first write or fsync error, or err if there was none. Pebble's later errors say less about the cause.
 func (f *faultLatch) FaultOr(err error) error {
 	return cmp.Or(f.Get(), err)
 }

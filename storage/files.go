@@ -53,7 +53,7 @@ func readLimited(fs FS, path string, limit int64) (string, error) {
 // folder, it only opens the folder.
 func SyncDir(dir string) error { return SyncDirOn(vfs.Default, dir) }
 
-// SyncDirOn is like SyncDir, but uses the given file system.
+// SyncDirOn fsyncs a folder on the given file system, so that the creation, renaming and deletion of its files are durable.
 func SyncDirOn(fs FS, dir string) error {
 	d, err := fs.OpenDir(dir)
 	if err != nil {

@@ -12,7 +12,7 @@ const (
 	LogFormat   = 2
 	StateFormat = 6 // this version also applies to entries, and to exports without packed payloads
 
-	// PackedStateFormat is the format of a state, an export or a backup that may hold packed payloads.
+	// PackedStateFormat is the format version of a state, an export or a backup that may hold compressed packets.
 	PackedStateFormat = 14
 
 	// CombinedStateFormat is the format of a state, an export or a backup that may hold the records of feature level 13.

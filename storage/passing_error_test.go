@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/storage/internal/disktest"
 )
 
-// The test injects an out-of-memory error into each read of an intact table, one read at a time. The watcher must not report damage.
+// Each read of an intact table file fails in turn with an out-of-memory error. None of these errors may be reported as damaged data.
 func TestWatcherTakesNoPassingErrorForDamage(t *testing.T) {
 	p := newProbed(t, writtenState(t, 100))
 	shared := p.w.groupRanges

@@ -42,7 +42,7 @@ type pebbleStage struct {
 	done    bool
 	table   *sstable.Writer
 	summary stageSummary
-	// onRealDisk is true if the tables are on the real file system, which ShrinkFile requires.
+	// onRealDisk is true if the table files are on the real file system. Only there can they be truncated in steps before deletion.
 	onRealDisk bool
 }
 

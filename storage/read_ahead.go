@@ -15,8 +15,8 @@ const (
 	ReadAheadBytes = 256 << 10
 	// readsBeforeReadAhead is the number of reads in a piece after which the whole piece is likely to be needed.
 	readsBeforeReadAhead = 3
-	// At most readAheadFactor bytes are read ahead for each byte that a caller reads. Without this limit, read-ahead would
-	// fill the disk's queue at once, because the first lanes of a backlog touch all pieces.
+	// At most readAheadFactor bytes are read ahead for each byte that a caller reads. One repository's packets are spread over the whole
+	// file. So without this limit, reading a few repositories would request all pieces at once, and fill the disk's queue.
 	readAheadFactor = 4
 	// maxSmallRead is the size of the largest read that can trigger read-ahead. Larger reads are efficient without it.
 	maxSmallRead = ReadAheadBytes / 4
@@ -65,7 +65,7 @@ func (r *ReadAhead) isDue(f *FilePieces, piece, size int64, n int) bool {
 	return true
 }
 
-// readAheadFS adds read-ahead to the state's tables, because they hold the spilled payloads in log order.
+// readAheadFS adds read-ahead to Pebble's table files. They hold payloads copied from the log, whose neighbours are often read soon.
 type readAheadFS struct {
 	vfs.FS
 	ahead ReadAhead

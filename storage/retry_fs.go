@@ -122,7 +122,6 @@ func (p *RetryFS) diskWorks() bool {
 	return err == nil || IsNoSpace(err)
 }
 
-// retryFile is a file opened by a RetryFS.
 type retryFile struct {
 	vfs.File
 	fs         *RetryFS
@@ -232,7 +231,7 @@ func (f *retryFile) hasLostBlock(off, n int64) bool {
 	return false
 }
 
-// FileHasLostBlock reports whether a RetryFS has returned zeros for a block in this range of the file.
+// FileHasLostBlock reports whether a block in this range of the file was unreadable, so that a RetryFS has returned zeros for it.
 func FileHasLostBlock(f vfs.File, off, n int64) bool {
 	p, ok := f.(*retryFile)
 	return ok && p.hasLostBlock(off, n)

@@ -136,7 +136,8 @@ func TestScrubOfTheStateWaitsForOlderReaders(t *testing.T) {
 	}
 }
 
-// A scrub must finish when the readers that predate it are closed, even if a newer reader is open and nothing more is written.
+// An old reader keeps a file with deleted data on the disk. Once it is closed, the scrub must finish, even if a newer reader is open and
+// nothing more is written.
 func TestScrubOfTheStateEndsWithItsOlderReaders(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _ := stateOn(t, fs)
@@ -155,7 +156,7 @@ func TestScrubOfTheStateEndsWithItsOlderReaders(t *testing.T) {
 	testkit.Equal(t, "found", fmt.Sprint(disktest.FilesWithSecret(t, fs, "state")), "[]")
 }
 
-// The table must be deleted without further writes, because a node with a full disk writes nothing.
+// A compacted table file must be deleted when its last reader closes. That must need no write, because a full disk allows none.
 func TestCompactedTableLeavesTheDiskAfterItsLastReader(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _ := stateOn(t, fs)

@@ -99,8 +99,8 @@ func (b *writeBuffer) releaseMemory() {
 	}
 }
 
-// get looks up a key in both tables. If either table has the key, get returns a copy of the value, or ErrNotFound
-// for a deleted key. The caller holds mu.
+// get looks up a key among the buffered writes, including those that are being written to the database. It returns a copy of the value, or
+// ErrNotFound for a deleted key. known is false if the buffer does not have the key. The caller holds mu.
 func (b *writeBuffer) get(key []byte) (value []byte, known bool, err error) {
 	if len(b.active.records) == 0 && b.draining == nil {
 		return nil, false, nil

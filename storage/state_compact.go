@@ -68,7 +68,7 @@ func (p *pebbleKV) tablesIn(lower, upper []byte) ([]pebble.SSTableInfo, error) {
 	return slices.Concat(levels...), p.readErr(lower, err)
 }
 
-// tableFileName returns the name of a table's file. Virtual tables may share a file.
+// tableFileName returns the name of the file that holds a Pebble table. Several of Pebble's virtual tables may share one file.
 func tableFileName(t *pebble.SSTableInfo) string { return t.BackingSSTNum.String() + ".sst" }
 
 func (p *pebbleKV) split(lower, upper []byte, partBytes int64) ([]RangePart, error) {

@@ -95,7 +95,7 @@ func (p *pebbleKV) waitUntilDeleted(ctx context.Context, tables []string) error 
 	return nil
 }
 
-// retryDeletions deletes the replaced tables that Pebble could not delete.
+// retryDeletions deletes the obsolete table files that Pebble could not delete.
 func (p *pebbleKV) retryDeletions() error {
 	for key := range p.faults.undeleted.Range {
 		path, _ := key.(string)

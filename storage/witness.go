@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// WitnessFile is the name of a SyncWitness's file.
+// WitnessFile is the name of the file that records how far a store's data is known to be durable.
 const WitnessFile = "SYNCED"
 
 // SyncWitness stores a sequence number in a separate file. For the log, it is the number of the last synced frame. For

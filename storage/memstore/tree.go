@@ -90,7 +90,6 @@ func seek(root *treapNode, key []byte) *treapNode {
 	return found
 }
 
-// find returns the tree node that has the given key, or nil.
 func find(root *treapNode, key []byte) *treapNode {
 	if n := seek(root, key); n != nil && bytes.Equal(n.key, key) {
 		return n

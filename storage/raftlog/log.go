@@ -48,7 +48,7 @@ func NewLog(kv storage.LogKV) (*Log, error) {
 	return l, nil
 }
 
-// group returns the group's bounds, or nil if nothing was ever written for it.
+// group returns the index range of a raft group's log, or nil if nothing was ever written for the group.
 func (l *Log) group(g storage.RaftGroupID) *atomic.Pointer[logBounds] {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -296,8 +296,8 @@ func (l *Log) Salvage(g storage.RaftGroupID, index uint64) ([]byte, error) {
 	return data[:min(size, len(data))], nil
 }
 
-// collectEntries is used instead of readEntries if the store offers only an iterator. It never moves the iterator past
-// entry hi-1, because later data is not needed and may be damaged.
+// collectEntries reads the entries in [lo, hi) from a store that offers only an iterator. It never moves the iterator past entry hi-1,
+// because later data is not needed and may be damaged.
 func (l *Log) collectEntries(it storage.KVIter, g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]storage.Entry, error) {
 	entries := make([]storage.Entry, 0, min(hi-lo, 64))
 	var total uint64

@@ -221,7 +221,7 @@ func testTransfer(t *testing.T, d Disk) {
 	testkit.NoError(t, s.Close())
 }
 
-// ImportRange adds the records of a range stream to a stage, which the caller then seals or discards.
+// ImportRange copies exported records from r into a staging area for a snapshot. The caller then seals or discards that area.
 func ImportRange(r io.Reader, to *storage.Stage) error {
 	for records := storage.NewRangeReader(r); ; {
 		key, value, err := records.Next()

@@ -82,8 +82,8 @@ func Rounds[N int | uint64](n N) N {
 	return max(n/4, 1)
 }
 
-// FlipStep returns the distance between the bytes that a test damages. The result is the argument if the flag -long is set, and is larger
-// otherwise. It is largest under -short, which is used with the race detector, because these loops have one goroutine and cannot race.
+// FlipStep returns the distance between the bytes that a test damages: the argument with -long, about 4 times that by default, and about 12
+// times with -short. Race runs use -short, and gain nothing from these loops, which have only one goroutine.
 func FlipStep(step int) int {
 	switch { // odd distances still cover every bit position
 	case *long:
@@ -139,8 +139,8 @@ func FilesWithSecret(t *testing.T, fs vfs.FS, dir string) (found []string) {
 	return found
 }
 
-// PowerCuts returns a lossy disk and a function that runs a workload. The function returns the disk images
-// that a power loss would leave: one before each change to the underlying disk, and one at the end.
+// PowerCuts returns a disk that can lose unsynced writes, and a function that runs a workload. The function returns the disk images that a
+// power loss would leave: one before each change to the underlying disk, and one at the end.
 func PowerCuts(t *testing.T, through int) (vfs.FS, func(work func()) []*vfs.MemFS) {
 	t.Helper()
 	below := &SpyFS{MemFS: vfs.NewCrashableMem()}
