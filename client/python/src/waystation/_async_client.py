@@ -1,5 +1,3 @@
-"""The client for asyncio."""
-
 from __future__ import annotations
 
 import contextlib
@@ -18,7 +16,7 @@ from .admin import AsyncAdmin, CancelPacketResponse, DeadLetter
 
 
 class AsyncClient(AsyncWorkMethods):
-    """The asyncio version of Client. See Client for the details of each method.
+    """A client of one cluster for asyncio code. Client has the same methods, and documents their details.
 
     The client is not bound to an event loop. Several loops may use it, one after another or in different threads.
     """
@@ -47,7 +45,7 @@ class AsyncClient(AsyncWorkMethods):
     async def publish_nowait(
         self, repo: str, content: Content, *, timeout: float | None = None, **options: Unpack[PacketOptions]
     ) -> Pending:
-        """Queue a packet. This waits only if the window is full. To get the receipt, await the returned Pending."""
+        """Queue a packet, and return a Pending to await for its receipt. Waits only if too many are unconfirmed."""
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
         if admission := packet._window.admit(packet):
             try:
@@ -124,5 +122,5 @@ class AsyncClient(AsyncWorkMethods):
 
     @property
     def admin(self) -> AsyncAdmin:
-        """The routes that inspect and manage groups, repositories, namespaces, schedules and keys."""
+        """The API that inspects and manages groups, repositories, namespaces, schedules and keys."""
         return AsyncAdmin(lambda request: run_async(self._request(request)))

@@ -1,5 +1,3 @@
-"""The delays between retries."""
-
 import random
 
 _FIRST = 0.01

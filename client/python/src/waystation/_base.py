@@ -138,7 +138,7 @@ class BaseClient:
         self._publishers.get().abandon([packet])
 
     async def _await_admission(self, packet: Pending, admission: Admission, timeout: float | None) -> None:
-        """Wait until the window admits a packet. On a timeout, withdraw the packet and raise WindowFullError."""
+        """Wait for room among the unconfirmed packets. On a timeout, withdraw the packet and raise WindowFullError."""
         await asyncio.wait([admission], timeout=timeout)
         if packet._window.is_outside(packet):
             packet._seen = True
@@ -157,7 +157,7 @@ class BaseClient:
     def _call(
         self, repo: str, content: Content, group: str, timeout: float | None, options: Mapping[str, Any]
     ) -> Coroutine[Any, Any, _results.Result]:
-        """Return the coroutine that implements `call`. Its span starts here, where the caller's span is current."""
+        """Return a coroutine that publishes and awaits the result. Start its span now, as a child of the caller's."""
         if self._tracing is None:
             return self._send_call(repo, content, group, timeout, options)
         send = self._tracing.send(repo, content := to_bytes(content), options)

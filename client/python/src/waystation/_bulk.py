@@ -1,9 +1,9 @@
 """Implements `publish_many`. For speed, it avoids creating an object, a lock and a queue entry for each packet.
 
-The caller's thread encodes the packets and sorts them into a few tracks by repository. Each track has one Bundle in
-flight while the next one fills, which keeps each repository's order. The publisher sends a bundle as one request, if
-none of its lanes has other packets. Otherwise, or if the request must be retried, the packets become ordinary
-Pending objects. Failures are therefore handled by the same code as for single packets.
+The caller's thread encodes the packets, and hashes each repository to one of a few queues, called tracks. A track
+collects packets into a Bundle, which fits into one request. It sends one bundle at a time, which keeps each
+repository's order. If one of a bundle's repositories already has queued packets, or the request must be retried, the
+packets become ordinary Pending objects. The code for single packets then handles them and their failures.
 """
 
 from __future__ import annotations
@@ -61,9 +61,9 @@ class Bulk:
             raise interruption
 
     def _fill(self, packets: Iterable[Any]) -> Iterator[int]:
-        """Add each packet to the bundle of its track. Yield a track when its bundle is full and must be sent."""
+        """Sort packets into bundles by repository. When a bundle is full, yield its index so that it is sent."""
         window, filling, compression = self._publisher.window, self._filling, self._client._compression
-        # Each track gets an equal share of the window, so that all bundles in flight fit into the window.
+        # One bundle per track is in flight. Together they must not exceed the limit on unconfirmed packets.
         max_count = min(window.max_packets // _TRACKS, MAX_IN_FLIGHT)
         max_size = min(window.max_size // _TRACKS, TARGET_BYTES)
         traced = self._client._tracing is not None
@@ -94,7 +94,7 @@ class Bulk:
                 return
 
     def _send(self, track: int) -> Iterator[Job[Any]]:
-        """Wait for the track's bundle that is in flight. Then send the next bundle, unless a packet has failed."""
+        """Wait until the bundle in flight at this index is answered. Then send the next, unless a packet has failed."""
         if track in self._in_flight:
             job, count = self._in_flight[track]
             yield job

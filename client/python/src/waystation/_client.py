@@ -1,5 +1,3 @@
-"""The client for plain, blocking code."""
-
 from __future__ import annotations
 
 import contextlib
@@ -55,8 +53,8 @@ class Client(WorkMethods):
     ) -> Pending:
         """Queue a packet. The packets of a repository are stored in the order of the calls, and each only once.
 
-        This blocks only while the window is full. It raises WindowFullError after `timeout` seconds (default: the
-        client's timeout). A queued packet is retried until the client is closed.
+        This blocks only while too many packets wait for receipts (the option `window`). It raises WindowFullError after
+        `timeout` seconds (default: the client's timeout). A queued packet is retried until the client is closed.
         """
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
         if admission := packet._window.admit(packet):
@@ -72,17 +70,17 @@ class Client(WorkMethods):
     ) -> list[Receipt]:
         """Publish packets, and block until all are stored. Each item is a content or a (content, options) pair.
 
-        If a packet is refused, no later ordered packet is stored. The error's `receipts` cover the earlier packets.
+        If a packet is refused, no later ordered packet is stored. The error lists earlier packets' `receipts`.
         """
         return run(self._publish_batch(*self._prepare_batch(repo, packets), timeout))
 
     def publish_many(self, packets: Iterable[BulkPacket], *, timeout: float | None = None) -> int:
         """Publish (repo, content) or (repo, content, options) tuples, and return their number once all are stored.
 
-        This is the fastest way to publish. The iterable is read while the window has room. A request is sent only when
-        it is full or the iterable ends. `timeout` applies to each request. After a failure, the iterable is not read
-        further, and no later packet of the same repository is stored. UnsentError then lists each packet that was read
-        and has no receipt.
+        This is the fastest way to publish. The iterable is read while the limit `window` allows more unconfirmed
+        packets. A request is sent only when it is full or the iterable ends. `timeout` applies to each request. After a
+        failure, the iterable is not read further, and no later packet of the same repository is stored. UnsentError
+        then lists each packet that was read and has no receipt.
         """
         check_may_block()
         bulk = Bulk(self, self._limit(timeout))
@@ -100,7 +98,7 @@ class Client(WorkMethods):
         run(self._flush(timeout))
 
     def close(self, timeout: float | None = None) -> None:
-        """Flush, then close the connections. Raises UnsentError if `flush` would, or if packets remain unsent."""
+        """Send the queued packets, then close the connections. Raises UnsentError for unsent or unreported failures."""
         run(self._close(timeout))
 
     def call(
@@ -152,5 +150,5 @@ class Client(WorkMethods):
 
     @property
     def admin(self) -> Admin:
-        """The routes that inspect and manage groups, repositories, namespaces, schedules and keys."""
+        """The API that inspects and manages groups, repositories, namespaces, schedules and keys."""
         return Admin(lambda request: run(self._request(request)))

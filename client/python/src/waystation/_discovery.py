@@ -60,7 +60,7 @@ class Discovery:
         self._next_refresh = min(self._next_refresh, time.monotonic() + _RETRY_INTERVAL)
 
     def learn_routes(self, address: str, routes: Any) -> None:
-        """Take addresses from the Routes of a publish response. That is cheaper than requesting /v1/cluster."""
+        """Learn the node addresses that a publish response lists. That is cheaper than requesting /v1/cluster."""
         self._publishes, self._next_refresh = True, time.monotonic() + _REFRESH_INTERVAL
         self._learn(address, routes.cluster_id, [node.http for node in routes.nodes])
 

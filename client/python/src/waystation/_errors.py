@@ -71,7 +71,7 @@ class OutcomeUnknownError(WaystationError):
 
 
 class FencedError(WaystationError):
-    """Another process has opened the same producer name."""
+    """Another process has started to publish under the same producer name, so this client's packets are refused."""
 
     code = "FENCED"
 
@@ -116,7 +116,7 @@ class UnsentError(WaystationError):
 
 
 class NoResultError(WaystationError):
-    """Raised by `call` if its packet became a dead letter, was cancelled or was superseded. See `result`."""
+    """Raised by `call` if its packet became a dead letter, was cancelled or was replaced. `result` has the details."""
 
     code = "NO_RESULT"
     result: Any = None
@@ -127,12 +127,10 @@ _CODE_OF_STATUS = {401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "NOT_F
 
 
 def make_error(code: str, message: str, field: str = "", retry_after: float = 0.0) -> WaystationError:
-    """Return the exception of the class that belongs to `code`."""
     return _BY_CODE.get(code, WaystationError)(message, code=code, field=field, retry_after=retry_after)
 
 
 def error_from_proto(error: Any) -> WaystationError:
-    """Convert a protobuf Error message to an exception."""
     return make_error(error.code, error.message, error.field, error.retry_after_ms / 1000)
 
 

@@ -1,7 +1,7 @@
 """The body of a publish request.
 
-Packets are encoded once, on the caller's thread. Protobuf allows fields in any order, so a position is appended to
-those bytes at each try.
+Packets are encoded once, on the caller's thread. A packet's position (the number by which the node detects resends) can
+change between tries. Protobuf allows fields in any order, so each try appends the position to the encoded bytes.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ TARGET_BYTES = 768 << 10  # even with positions added, a request stays below 1 M
 
 
 class Frame:
-    """Builds a PublishStreamRequest, and records which lanes its packets come from."""
+    """Builds one PublishStreamRequest, and records which repository's queue (lane) each packet comes from."""
 
     def __init__(self, producer: str) -> None:
         self.parts: list[tuple[Lane, list[Entry]]] = []
@@ -68,10 +68,10 @@ class Bundle:
 
 
 class BundleFrame(Frame):
-    """The frame in which a bundle is first sent. Its packets are not in their lanes until `expand` is called."""
+    """The request for a bundle's first try. It bypasses the repositories' queues until `expand` is called."""
 
     def __init__(self, producer: str, bundle: Bundle, lanes: list[Lane]) -> None:
-        """`lanes` lists the lane of each packet. Each lane must be idle and have an epoch."""
+        """`lanes[i]` is the queue of packet i's repository. It must be idle, and able to number packets."""
         super().__init__(producer)
         self.count, self.lanes = len(lanes), set(lanes)
         self.pendings: list[Pending] = []
@@ -85,7 +85,7 @@ class BundleFrame(Frame):
             chunks += (_header(len(data) + len(position)), data, position)
 
     def expand(self, window: Window) -> None:
-        """Add the packets to their lanes and to the window, as if they had been sent in an ordinary Frame."""
+        """Track each packet separately, in its repository's queue and as unconfirmed, so that it can be retried."""
         if self.pendings or self.stored:
             return
         self.pendings = self._bundle.pendings(window)
@@ -100,7 +100,7 @@ class BundleFrame(Frame):
         self.parts = list(sent.items())
 
     def by_part(self, results: Sequence[Any]) -> list[Any]:
-        """Return the results in the order of `parts`."""
+        """Reorder the results from the order of sending to the order of `parts`, which is grouped by repository."""
         found: dict[Entry, Any] = dict(zip(self.pendings, results, strict=True))
         return [found[entry] for _, entries in self.parts for entry in entries]
 

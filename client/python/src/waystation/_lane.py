@@ -1,12 +1,13 @@
 """Keeps one producer's packets for one repository in order. There is no IO, clock or thread here.
 
-A lane sends its oldest packets in one request, and then waits until that request is answered or lost. `take`
-gives each packet its position when it is first sent. The node accepts positions only in order, and answers a
-repeated one with the original receipt. So after any failure the lane can resend everything that has no receipt.
+A lane is that repository's queue. It sends its oldest packets in one request, and waits until the request is answered
+or lost. Each packet gets a number, its position, when it is first sent. The node accepts positions only in order, and
+answers a repeated one with the original receipt. So after a failure the lane can resend all unconfirmed packets.
 
 A position is never reused for another packet. If a numbered packet ends without a receipt, no later number can be
-accepted. The lane then needs a new epoch, and renumbers the remaining packets from 1. First, each packet with an
-unknown outcome is resent under its old number to learn the outcome. Otherwise that packet could be stored twice.
+accepted. The lane must then restart its numbering from 1, under a higher generation number: the epoch. Before that,
+each packet that may have been stored is resent under its old number to learn the outcome. Otherwise it could be stored
+twice.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Any, NamedTuple
 
 from ._errors import OutcomeUnknownError, UnavailableError, WaystationError
 
-# A node remembers the receipts of this many positions. Within this limit, a resent packet gets its original receipt.
+# The limit on one repository's unconfirmed packets. A node remembers this many receipts, so it recognizes any resend.
 MAX_IN_FLIGHT = 1024
 _MIN_IN_FLIGHT = 16
 
@@ -26,7 +27,7 @@ _PERMANENT = frozenset(
 
 
 class Refusal(NamedTuple):
-    """Any answer other than a receipt. If the code is GAP, `expected` is the position that the node expects next."""
+    """A node's error for one packet. With the code GAP, `expected` is the packet number that it must receive next."""
 
     error: WaystationError
     expected: int = 0
@@ -34,7 +35,7 @@ class Refusal(NamedTuple):
 
 
 class Entry:
-    """A packet in a lane."""
+    """A packet in its repository's send queue."""
 
     __slots__ = ("_batch", "_data", "_doubts", "_lane", "_sequence", "_withdrawn")
 
@@ -51,12 +52,12 @@ class Entry:
             self._lane.has_withdrawn = True
 
 
-# A pair of a packet that has left its lane and its outcome. The outcome is the node's result or a WaystationError.
+# A finished packet, and its outcome: the node's result or a WaystationError.
 Ended = tuple[Any, Any]
 
 
 class Lane:
-    """The queue of one repository. An unordered packet has a lane of its own, which assigns no positions."""
+    """The send queue of one repository. An unordered packet has a queue of its own, and is not numbered."""
 
     __slots__ = (
         *("busy", "delay", "entries", "epoch", "failures", "fenced", "has_withdrawn", "hash", "last_error"),
@@ -80,7 +81,7 @@ class Lane:
         self.hash: tuple[int, int] | None = None
 
     def take(self, count: int, size: int, *, at_least_one: bool) -> tuple[list[Entry], int]:
-        """Select at most `count` packets and `size` bytes to send. Return the packets and the rest of `size`."""
+        """Select at most `count` packets and `size` bytes to send. Return the packets and the unused byte count."""
         entries = [e for e in self.entries if e._doubts] if self.needs_epoch else self.entries
         last = (entries[0]._sequence or self.next) + MAX_IN_FLIGHT - 1
         taken: list[Entry] = []
@@ -139,7 +140,7 @@ class Lane:
             entry._sequence = 0
 
     def fail(self, error: WaystationError) -> list[Ended]:
-        """Fail all packets, because the lane cannot get the new epoch that it needs."""
+        """Fail all packets. Used if they must be renumbered, but the cluster issues no new producer epoch."""
         return self._remove([(entry, error) for entry in self.entries])
 
     def unanswered_error(self, entry: Entry) -> WaystationError:
@@ -165,7 +166,7 @@ class Lane:
         if code in ("GAP", "UNKNOWN_PRODUCER") and self.repo:
             expected = refusal.expected if code == "GAP" else 1
             entry._doubts = 0 if expected <= entry._sequence else entry._doubts - 1
-            # If the node expects a position that it has already confirmed, it has lost state, as after a restore.
+            # `oldest` is our first unconfirmed number. A node that expects less has lost data, as after a restore.
             self.needs_epoch |= expected < oldest
             return
         self.last_error = refusal.error

@@ -1,8 +1,8 @@
 """Tracks which nodes are near and which have stopped answering. Everything but `pick` runs on the IO thread.
 
-Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
-without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second, while
-another node does answer. That other node is the witness. Without one, the client's own network may be at fault.
+Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs without
+an error. So a node counts as silent when it answers neither its requests nor a probe for about a second, while another
+node does answer. If no node answers, none is blamed, because the client's own network may be at fault.
 
 There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
 for the Go client.
@@ -117,7 +117,7 @@ class Nodes:
         return min(self._near()[0] or answering or self._addresses, key=lambda address: self[address].failed_at)
 
     def _near(self) -> tuple[list[str], float]:
-        """Return the near, healthy nodes, and the longest round trip that counts as near."""
+        """Return the healthy nodes that are about as fast as the fastest, and the round-trip limit for that."""
         recently = monotonic() - _AVOID_TIME
         in_order = {
             address: node.round_trip

@@ -60,7 +60,7 @@ class Publisher:
         self.window = Window(window, window_bytes, self._pump, self._exit)
         self._runtime = _runtime.current()
         self._transport, self._router, self._timeout = transport, Router(transport), timeout
-        # The cluster issues the epochs of a stable producer name. With a random name, each lane raises its own epoch.
+        # An epoch restarts packet numbering. The cluster issues epochs for a fixed name; a random name picks its own.
         self._stable, self._producer = bool(producer), producer or random_name()
         self._epoch = 0 if producer else 1  # the epoch with which new lanes start
         self._epoch_waiters: list[Lane] = []
@@ -110,13 +110,13 @@ class Publisher:
         return [(packet.repo, packet.id, error) for packet in packets if (error := packet.exception())]
 
     def _claim(self, bundle: Bundle) -> BundleFrame | None:
-        """Build a frame that sends the bundle directly. Return None if its packets must be handled one by one."""
+        """Build one request for the whole bundle. Return None if its packets must be queued one by one instead."""
         if self.window.closed or any(p._unordered or p._traced for p in bundle.prepared.values()):
             return None
         self._take_new()
         known = self._lanes
         lanes = [known.get(repo) or self._lane_for(repo) for repo in bundle.repos]
-        # `_lane_for` replaces `self._lanes` when it evicts lanes, and `lanes` may then contain evicted lanes.
+        # If `self._lanes` is a new dict, the line above has evicted idle lanes, perhaps some that are in `lanes`.
         if known is not self._lanes or any(lane.busy or lane.needs_epoch for lane in set(lanes)):
             return None
         return BundleFrame(self._producer, bundle, lanes)
@@ -148,7 +148,8 @@ class Publisher:
     def abandon(self, packets: Sequence[Pending]) -> None:
         """End packets that the caller no longer waits for.
 
-        A packet with an unknown outcome stays in its lane until the node answers, because later positions depend on it.
+        A packet that may have been stored stays queued until the node answers, because the node accepts no later number
+        without it.
         """
         self._take_new()
         packets = [packet for packet in packets if not packet.done()]
@@ -213,7 +214,7 @@ class Publisher:
         repo = unicodedata.normalize("NFC", repo)  # all Unicode spellings of a name must share one lane
         if repo not in self._lanes:
             if len(self._lanes) >= self._evict_at and not self._stable:
-                # If an evicted repository is used again, it starts under a higher epoch.
+                # An evicted repository will number its packets from 1 again, which is allowed only in a higher epoch.
                 self._epoch = max(lane.epoch for lane in self._lanes.values()) + 1
                 self._lanes = {name: lane for name, lane in self._lanes.items() if lane.busy}
                 self._evict_at = len(self._lanes) + _MAX_IDLE_LANES
@@ -231,12 +232,12 @@ class Publisher:
         self._pump()
 
     def _repair(self, lane: Lane) -> bool:
-        """Remove a lane's withdrawn packets, and get a new epoch if needed. Return whether the lane can send."""
+        """Drop withdrawn packets, and restart the numbering if there is a gap. Return whether the lane can send."""
         self.window.finish(lane.sweep())
         if lane.entries and lane.awaits_epoch:
             if not self._stable or self._epoch > lane.epoch:
                 lane.set_epoch(max(self._epoch, lane.epoch + 1))
-            # Unless this client is requesting a new epoch itself, only another process can have fenced the lane.
+            # The node knows a higher epoch. If this client has not requested one, another process uses our name.
             elif self._fenced or (lane.fenced and not self._epoch_waiters):
                 self._fenced = True  # stay fenced, because a new epoch would fence the other process
                 message = f"another process opened the producer name {self._producer!r}: give each its own name"

@@ -41,7 +41,7 @@ class Router:
                 self._leaders[at] = (partition.term, routes.nodes[partition.leader - 1].id)
 
     def leader_of(self, lane: Lane) -> str:
-        """Return the address of the lane's leader, or "" to use any node."""
+        """Return the address of the node that leads the repository's partition, or "" to use any node."""
         address = lane.leader
         # Unordered packets go to any node, because hashing each name in Python is slower than forwarding by the node.
         if not address and lane.repo and len(self._addresses) > 1 and self._leaders:

@@ -85,13 +85,13 @@ class Settings:
         return headers
 
     def tls_files(self) -> TLS | None:
-        """Return the TLS files that `tls_for` uses, or None if the application has passed its own SSL context."""
+        """Return the paths of the TLS certificates and key, or None if the application passed its own SSL context."""
         if isinstance(self._tls, ssl.SSLContext):
             return None
         return self._tls if isinstance(self._tls, TLS) else TLS()
 
     def tls_for(self, address: str) -> ssl.SSLContext | None:
-        """Return a connection's TLS context, or None. A key is sent to other hosts over TLS, unless tls=False."""
+        """Return a connection's TLS context, or None. By default, TLS is used to send an API key to another host."""
         if isinstance(self._tls, ssl.SSLContext):
             return self._tls
         if self._tls is False or (self._tls is None and (not self._key or is_loopback(address))):
@@ -151,7 +151,7 @@ def _read_key(path: StrPath) -> str:
     try:
         return _check_key(Path(path).expanduser().read_text("ascii", "replace"))
     except OSError as error:
-        # The path is left out, because it may be a key that was put into the wrong setting.
+        # The message omits the path: the user may have passed the secret key itself as the file name.
         raise InvalidArgumentError(f"read the key's file: {error.strerror}", field="key_file") from None
 
 

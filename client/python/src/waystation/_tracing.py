@@ -52,7 +52,7 @@ class Tracing:
 
 
 class Send:
-    """The span for publishing one packet. It starts on the caller's thread. The packet must be sent with `options`."""
+    """The span for publishing one packet. Send the packet with `self.options`, which has the traceparent."""
 
     def __init__(self, tracer: trace.Tracer, repo: str, content: bytes, options: Mapping[str, Any]) -> None:
         attributes = _attributes("send", repo) | _packet_attributes(options.get("id"), options.get("kind"), content)
@@ -116,7 +116,7 @@ class WorkerTracing:
 
     @contextlib.contextmanager
     def process(self, packets: list[Packet]) -> Iterator[Verdicts]:
-        """Wrap a `with` block in the span of a handler call. The caller must add its verdicts to the yielded list."""
+        """Run a `with` block in a handler's span. Add the outcomes to the yielded list, to set the span's status."""
         span = self._start(packets)
         own = _traceparent_of(span) if len(packets) == 1 else None
         for packet in packets:

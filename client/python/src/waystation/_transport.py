@@ -104,7 +104,7 @@ class Transport:
         return self.nodes.pick()
 
     def failed(self, address: str) -> None:
-        """Make `pick` avoid an address. Connection failures are recorded automatically, and do not need this call."""
+        """Prefer other nodes to this address for a while. Connection failures do that without this call."""
         self.nodes[address].failed_at = time.monotonic()
         self.discovery.doubt(address)
 
@@ -151,7 +151,7 @@ class Transport:
         *,
         timeout: float | None = 30.0,
     ) -> bytes:
-        """Like `open`, but return the whole body."""
+        """Send one request to one node, and return the whole response body."""
         return await (await self.open(address, method, path, body, headers, timeout=timeout)).read_all(timeout)
 
     async def call(
@@ -187,7 +187,7 @@ class Transport:
             await asyncio.sleep(delay)
 
     async def call_once(self, method: str, path: str, body: object, timeout: float | None) -> Any:
-        """Make a JSON request on the node that `pick` chooses."""
+        """Make a JSON request on a near, healthy node."""
         address = await self.pick()
         data = b"" if body is None else json.dumps(body).encode()
         headers = {} if body is None else {"Content-Type": "application/json"}

@@ -62,7 +62,7 @@ class Pending(Entry):
         return Receipt(repo, id, r.sequence, r.duplicate, r.content_differs, r.dead_group, r.dead_sequence, r.withdrawn)
 
     def exception(self, timeout: float | None = None) -> WaystationError | None:
-        """Like `result`, but return the packet's error, or None."""
+        """Block until the packet is stored or has failed. Return its error, or None if it was stored."""
         if self._outcome is None and not self._wait(timeout):
             raise TimeoutError(f"no receipt for a packet of {self.repo} within {timeout} s")
         self._seen = True
@@ -142,8 +142,8 @@ def unsent_error(failures: list[Failure], count: int) -> UnsentError:
 class Window:
     """Limits the number and total size of unfinished packets. Further packets wait, and are admitted in call order.
 
-    Any thread may call `admit`. The other methods and the `wake` callback run on the IO thread. `wake` signals that
-    `take` has packets. `on_exit` is called if the program exits with unsent packets or unreported failures.
+    Any thread may call `admit`. The other methods and the `wake` callback run on the IO thread. `wake` is called when
+    new packets were admitted. `on_exit` is called if the program exits with unsent packets or unreported failures.
     """
 
     def __init__(self, packets: int, size: int, wake: Callable[[], None], on_exit: Callable[[], None]) -> None:
@@ -170,7 +170,7 @@ class Window:
         return None
 
     def adopt(self, packets: list[Pending]) -> None:
-        """Count packets in the window even if they exceed its limits. They must already be in their lanes."""
+        """Count packets as unconfirmed, even beyond the limits. They must already be in their repositories' queues."""
         with self.lock:
             self._inside.update(dict.fromkeys(packets))
             self._size += sum(len(packet._data) for packet in packets)
@@ -188,7 +188,7 @@ class Window:
         return packet in self._outside
 
     def finish(self, ended: list[Ended], *, release: bool = True) -> None:
-        """Set the outcome of each unfinished packet. If `release` is true, also remove the packets from the window."""
+        """Set the outcome of each unfinished packet. If `release` is true, also free its room for waiting packets."""
         admitted = []
         with self.lock:
             for packet, outcome in ended:
@@ -223,7 +223,7 @@ class Window:
         size = self._size + len(packet._data)
         if self._inside and (len(self._inside) >= self.max_packets or size > self.max_size):
             return False
-        # Wake the loop before adding the packet. In the other order, Ctrl-C in between would leave the packet unsent.
+        # Wake the IO thread first. If the packet were added first, Ctrl-C before the wake-up would leave it unsent.
         if not self._new:
             self.runtime.loop.call_soon_threadsafe(self._wake)
         if not self._hooked:

@@ -56,7 +56,7 @@ class TemporaryNode:
         return Client(self.address, **{"key": "", "namespace": "", "tls": False, **options})
 
     def async_client(self, **options: Any) -> AsyncClient:
-        """Like `client`, but return an AsyncClient."""
+        """Return an AsyncClient of this node, which ignores the WAYSTATION_ variables."""
         return AsyncClient(self.address, **{"key": "", "namespace": "", "tls": False, **options})
 
     def start(self) -> None:

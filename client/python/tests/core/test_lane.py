@@ -1,4 +1,4 @@
-"""Tests a lane against a simulated node that randomly refuses packets and loses requests or answers."""
+"""Tests one repository's send queue against a simulated node that randomly refuses packets and loses messages."""
 
 import random
 

@@ -1,5 +1,3 @@
-"""Tests of `work_batch` and `work_across`."""
-
 from waystation import Dead, Retry
 
 

@@ -1,4 +1,4 @@
-"""Tests that a frozen worker loses its packets, and that a busy worker keeps its packets."""
+"""Tests that a suspended worker process loses its leases, and that a worker with a blocking handler keeps them."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""Tests that no packet loses an attempt when a worker gets a signal or drains."""
+"""Tests that stopping a worker, by a signal or otherwise, does not use up any packet's attempts."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""The three kinds of handler. Each class builds the handler's argument, and converts its outcome to verdicts."""
+"""The three kinds of handler. Each class builds the handler's argument, and decides how its packets are settled."""
 
 from __future__ import annotations
 
@@ -54,11 +54,11 @@ class Single:
         return self.fail(packets, error)
 
     def fail(self, packets: list[Packet], error: BaseException) -> Verdicts:
-        """Return the verdicts for a call that has failed as a whole."""
+        """Return how to settle the packets of a handler call that has failed as a whole."""
         return [_reported(packets[0], error)]
 
     def unpack(self, packets: list[Packet]) -> Verdicts | None:
-        """Verify and decompress the contents. On failure, return verdicts to use instead of calling the handler."""
+        """Verify and decompress the contents. On failure, return how to settle the packets without a handler call."""
         for packet in packets:
             try:
                 if not packet._unpacked:

@@ -1,7 +1,7 @@
 """CRC-32C, which the standard library lacks.
 
-A loop over the bytes is slow in Python. So the content is read as one integer, and its first half is folded onto the
-second with a few shifts until a short rest remains. A fold adds a multiple of the polynomial, so it keeps the CRC.
+A loop over the bytes is slow in Python. So the content is read as one integer, which is halved repeatedly: its first
+half is shifted and XORed into the second. Each such fold adds a multiple of the polynomial, so it keeps the CRC.
 """
 
 import functools

@@ -112,7 +112,7 @@ class Consumer(Session):
         return ended
 
     def settle(self, packet: Packet, result: object = None) -> None:
-        """Settle a packet as done. Like `fail` and `give_back`, it does not block, and ignores a settled packet."""
+        """Settle a packet as done, without blocking. A packet that is already settled is ignored."""
         self._conclude(packet, success(packet, result))
 
     def fail(self, packet: Packet, error: BaseException) -> None:
@@ -120,7 +120,7 @@ class Consumer(Session):
         self._conclude(packet, failure(error, packet._cost))
 
     def give_back(self, packet: Packet, *, started: bool = True) -> None:
-        """Release a packet without counting an attempt. The group's limits are charged only if `started` is true."""
+        """Return a packet without counting an attempt. If `started` is true, it counts against the group's limits."""
         self._conclude(packet, RELEASED if started else UNSTARTED)
 
     def _conclude(self, packet: Packet, verdict: Verdict) -> None:
@@ -135,7 +135,7 @@ class Consumer(Session):
                     self.offer(now)
 
     def set_credit(self, credit: int) -> None:
-        """Set the most packets to hold, including taken ones. Pass 0 to pause. Resuming opens a new stream."""
+        """Limit the unsettled packets, including those from `take`. 0 pauses; resuming then opens a new stream."""
         credit = min(credit, MAX_CREDIT)
         check_count("credit", credit, 0, MAX_CREDIT)
         with self.lock:
@@ -161,7 +161,7 @@ class Consumer(Session):
             self.notify_sender()
 
     def close(self, timeout: float = 5.0) -> None:
-        """Drain, release the taken packets, and wait for the node. Raises if a settlement remains unanswered."""
+        """Stop deliveries, return all packets, and wait for the node. Raises if a settlement remains unanswered."""
         if os.getpid() != self._pid:
             return
         self._stream.settle_timeout = timeout

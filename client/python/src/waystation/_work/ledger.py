@@ -1,7 +1,7 @@
 """Tracks a worker's leases, their packets, and unanswered settlements. There is no clock, thread or IO here.
 
-- The packets of a repository run one call at a time, in the order of their grant.
-- A failure ends its grant. The remaining packets are dropped, and are granted again without losing an attempt.
+- A grant is one lease with its packets. A repository's packets run one call at a time, in the order of delivery.
+- A failure ends its grant. The remaining packets are dropped, and are granted again without a counted attempt.
 - A grant that is delivered again after a reconnect adds only unknown packets, so nothing runs twice under one lease.
 - A lease is lost only if the node says so, or if the worker was disconnected for the lease's duration. The local clock
   proves nothing, because the node renews the leases of a stalled process.
@@ -51,7 +51,7 @@ class Lane:
 
 
 class Settlement:
-    """One verdict for consecutive packets of a grant. Only a plain "done" verdict can cover more than one packet."""
+    """The outcome of consecutive packets of one lease. Only "done" without further fields can cover several packets."""
 
     __slots__ = ("lane", "sent", "sent_at", "sequences", "token", "verdict")
 
@@ -77,12 +77,12 @@ class Ledger:
         self.refused: list[tuple[float, Settlement]] = []  # pairs of resend time and refused settlement
         self.unanswered = 0
         self.round_trip = RoundTrip()
-        # Maps each repository to the token of its newest grant that failed, was lost or was returned on this stream.
-        # Late deliveries of that grant must not run, because they would overtake an unfinished packet.
+        # For each repository, the token of the newest lease that has failed, was lost or was returned on this stream.
+        # Packets that still arrive under that lease must not run, because they would overtake an unfinished packet.
         self._ended: dict[str, int] = {}
 
     def lane_for(self, repo: str, token: int, grant: Grant, now: float, age: float) -> Lane | None:
-        """Return the lane for a grant's packets, or None if the grant has ended. `age` is the grant's transit time."""
+        """Return the state of a delivery's repository, or None if the lease has ended. `age` is the time in transit."""
         lane = self.lanes.get(repo)
         if token <= self._ended.get(repo, 0) or (lane is not None and token < lane.token):
             return None
@@ -115,7 +115,7 @@ class Ledger:
         self._add(lane, packet.lease_token, [packet.sequence], verdict)
 
     def settle_done(self, lane: Lane, packets: list[Packet]) -> None:
-        """Settle several packets of one grant with the verdict PLAIN_DONE."""
+        """Settle several packets of one lease as done, without results."""
         self._add(lane, packets[0].lease_token, [packet.sequence for packet in packets], PLAIN_DONE)
 
     def _add(self, lane: Lane, token: int, sequences: list[int], verdict: Verdict) -> None:
@@ -129,7 +129,7 @@ class Ledger:
         self.unsent.append(settlement)
 
     def release(self, lane: Lane) -> None:
-        """Release the queued packets of a lane that is not running."""
+        """Give a repository's queued packets back to the node. No handler may be running for that repository."""
         self.settle(lane, lane.queue[0], UNSTARTED)
 
     def on_answers(
@@ -172,7 +172,7 @@ class Ledger:
         if not error.retriable and settlement.token == lane.token:
             self._end(lane)
         if error.code in ("INVALID_ARGUMENT", "PERMISSION_DENIED") and fields.get("next"):
-            # The packet is still leased. Report a failure instead, so that a later dead letter shows the cause.
+            # The node refused the follow-up packets. Fail the attempt, so that a later dead letter shows why.
             settlement.verdict = failure(Retry(f"publish next packets: {error}"), fields["cost"])
         elif not error.retriable:
             return True
@@ -215,7 +215,7 @@ class Ledger:
                 self.unsent.append(settlement)
 
     def lose(self, lane: Lane, expiry: str = "") -> None:
-        """End a grant that was lost or is being returned: drop its queued packets, and cancel the running ones."""
+        """End a lease that was lost or is being returned: drop its queued packets, and cancel the running ones."""
         self._end(lane, expiry)
         self.drop_if_unused(lane)
 
@@ -233,7 +233,7 @@ class Ledger:
             del self.lanes[lane.repo]
 
     def _end(self, lane: Lane, expiry: str = "") -> None:
-        """End a lane's grant and cancel its running packets. If the lease has expired, `expiry` is the reason."""
+        """End a repository's lease and cancel its running packets. `expiry` says why the lease expired, if it did."""
         if expiry and lane.running and not lane.lost:
             self._on_expired(lane.running[0], expiry)
         lane.known.difference_update(packet.sequence for packet in lane.queue)

@@ -1,5 +1,3 @@
-"""The work methods of Client and AsyncClient."""
-
 from __future__ import annotations
 
 from collections.abc import Callable
@@ -26,10 +24,10 @@ class WorkMethods(BaseClient):
         Worker(self, group, Single(handler), options).run()
 
     def work_batch(self, group: str, handler: Callable[[list[Packet]], object], **options: Unpack[WorkOptions]) -> None:
-        """Like `work`, but each call gets up to `max_batch` (default: 32) consecutive packets of one repository.
+        """Run a worker whose handler gets up to `max_batch` (default: 32) consecutive packets of one repository.
 
         The handler returns None, or a list with each packet's result. It may mark packets with `done`. If it raises an
-        exception, the first unmarked packet fails. The later packets are delivered again without losing an attempt.
+        exception, the first unmarked packet fails. The later packets are delivered again without counting an attempt.
         """
         Worker(self, group, batch_form(handler, options), options).run()
 
@@ -42,18 +40,18 @@ class WorkMethods(BaseClient):
         wait: float = 0.02,
         **options: Unpack[WorkOptions],
     ) -> None:
-        """Like `work`, but each call gets up to `size` packets of different repositories.
+        """Run a worker whose handler gets up to `size` packets of different repositories in each call.
 
-        A batch starts when it is full, or `wait` seconds after its first packet arrived. The handler returns None,
-        or a list with each packet's result or exception. Raising Retry or HoldGroup settles all packets. After any
-        other exception, each half of the batch is tried again. A packet loses an attempt only if it fails alone.
+        A batch starts when it is full, or `wait` seconds after its first packet arrived. The handler returns None, or a
+        list with each packet's result or exception. Raising Retry or HoldGroup settles all packets. After any other
+        exception, each half of the batch is tried again. An attempt is counted only for a packet that fails alone.
         """
         Worker(self, group, across_form(handler, size, wait), options).run()
 
 
 class AsyncWorkMethods(BaseClient):
     async def work(self, group: str, handler: Callable[[Packet], object], **options: Unpack[WorkOptions]) -> None:
-        """Like Client.work, but the handler is async and runs on the caller's event loop.
+        """Await `handler` for each packet of a group, on the caller's event loop, until the worker stops.
 
         Cancelling a packet cancels its handler's task. Cancelling this call drains the worker first.
         """
@@ -62,7 +60,7 @@ class AsyncWorkMethods(BaseClient):
     async def work_batch(
         self, group: str, handler: Callable[[list[Packet]], object], **options: Unpack[WorkOptions]
     ) -> None:
-        """Like Client.work_batch, but the handler is async."""
+        """Run a worker whose async handler gets up to `max_batch` consecutive packets of one repository."""
         await Worker(self, group, batch_form(handler, options), options).run_async()
 
     async def work_across(
@@ -74,5 +72,5 @@ class AsyncWorkMethods(BaseClient):
         wait: float = 0.02,
         **options: Unpack[WorkOptions],
     ) -> None:
-        """Like Client.work_across, but the handler is async."""
+        """Run a worker whose async handler gets up to `size` packets of different repositories."""
         await Worker(self, group, across_form(handler, size, wait), options).run_async()

@@ -28,7 +28,7 @@ class StopEvent(Protocol):
 
 @dataclass(frozen=True)
 class CircuitBreaker:
-    """Pauses a worker for `rest` seconds when `failures` calls in a row fail. Then `trials` calls must succeed."""
+    """After `failures` failed calls in a row, pauses a worker for `rest` seconds. Then `trials` calls must succeed."""
 
     failures: int = 5
     rest: float = 60.0

@@ -1,4 +1,4 @@
-"""How an attempt ends: the exceptions that a handler raises, and the verdicts that they become."""
+"""How an attempt ends: the exceptions that a handler raises, and the outcomes (verdicts) that the node is sent."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class Settled(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """The outcome and fields of a settlement, without a reference to the packet."""
+    """How a handler call ended (done, retry, dead or release), with the other settlement fields except the packet."""
 
     outcome: int
     fields: dict[str, Any]  # further fields of the message Settlement

@@ -1,5 +1,3 @@
-"""The live output of one attempt."""
-
 from __future__ import annotations
 
 import asyncio

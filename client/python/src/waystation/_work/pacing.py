@@ -8,9 +8,9 @@ from .options import CircuitBreaker
 
 log = logging.getLogger("waystation")
 
-# A packet that waits in a worker is withheld from other workers, and is charged an attempt if the process is killed.
-# So a worker holds only as many packets as it can start within _READ_AHEAD_TIME. By default it holds _CALLS_AHEAD
-# calls for each handler, or more if fast handlers would otherwise be idle during a round trip.
+# Other workers cannot get a packet that waits in this worker, and it uses up an attempt if the process is killed. So a
+# worker holds only as many packets as it can start within _READ_AHEAD_TIME. By default it holds packets for
+# _CALLS_AHEAD calls of each handler, or more if fast handlers would otherwise be idle during a round trip.
 _READ_AHEAD_TIME = 0.5
 _ROUND_TRIP_TIME = 0.05  # the minimum time that the read-ahead covers; long measured round trips raise it
 _ROUND_TRIP_PERIOD = 10.0
@@ -30,7 +30,7 @@ class RoundTrip:
 
 
 class ReadAhead:
-    """Computes the read-ahead from the handlers' speed. No packet is read ahead until a handler call has returned."""
+    """Computes from the handlers' speed how many packets to prefetch. That is 0 until a handler call has returned."""
 
     def __init__(self, handlers: int, packets_per_call: int, credit_is_given: bool) -> None:
         self.stalled = False  # leases were returned, and no handler has finished since
@@ -52,13 +52,13 @@ class ReadAhead:
         rate = self._handlers / self._time_per_packet
         if self._usual is None:
             return int(rate * _READ_AHEAD_TIME)
-        # A new packet needs three round trips: the request already in flight, the settlement, and the next grant.
+        # Replacing a finished packet takes three round trips: the request in flight, the settlement, the new lease.
         in_transit = rate * max(_ROUND_TRIP_TIME, 3 * round_trip)
         return int(min(rate * _READ_AHEAD_TIME, max(self._usual, min(in_transit, self._packets))))
 
 
 class SlowStart:
-    """Raises the credit gradually from 1. A credit of N doubles once N more packets are done."""
+    """Raises the number of packets that a worker may hold, from 1. A limit of N doubles after N more are done."""
 
     def __init__(self, since: float = 0.0) -> None:
         self.credit = 1

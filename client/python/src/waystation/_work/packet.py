@@ -1,5 +1,3 @@
-"""A packet as its worker sees it."""
-
 from __future__ import annotations
 
 import concurrent.futures
@@ -151,12 +149,12 @@ class Packet:
 
     @property
     def cost(self) -> int:
-        """The cost that the sender expected."""
+        """The sender's estimate of the packet's cost, which counts against the group's budget."""
         return int(self._message.cost or 1)
 
     @property
     def depth(self) -> int:
-        """The number of `then` steps that led to this packet."""
+        """0 for a packet from a sender. For one that a handler published with `then`, its parent's depth plus 1."""
         return int(self._message.depth)
 
     @property
@@ -171,12 +169,12 @@ class Packet:
 
     @property
     def superseded(self) -> int:
-        """How many packets this one replaces."""
+        """How many earlier waiting packets were skipped because this packet superseded them."""
         return int(self._delivery.superseded)
 
     @property
     def superseded_metadata(self) -> dict[str, str]:
-        """The metadata of the oldest packet that this one replaces."""
+        """The metadata of the oldest waiting packet that was skipped because this packet superseded it."""
         return dict(self._delivery.superseded_metadata)
 
     @property

@@ -1,4 +1,4 @@
-"""Sends pulses, which tell a node that a silent worker is busy and not frozen. This module runs on the IO thread.
+"""Sends pulses: messages that tell a node that a worker's process still runs. This module runs on the IO thread.
 
 No thread can send pulses while a handler holds the interpreter lock, so a helper process sends them for all streams.
 If the helper cannot run, the node never gets a pulse, and then assumes that a silent worker is busy.

@@ -1,11 +1,11 @@
 """Gives the packets of a session to slots, each of which makes one handler call at a time. There is no IO here.
 
-The rules for reading ahead are those of the Go client:
+A slot is a thread, task or process. The rules for prefetching packets:
 
-- The credit is the sum of the running lanes' packets, one call's packets for each free slot, and the read-ahead.
+- The worker asks for the packets of running repositories, one call's packets per free slot, and some to prefetch.
 - A lease that has waited a second for a slot is returned, because another worker may be free. No attempt is counted.
-- A suspect packet starts only when nothing else waits and all settlements are answered. If it kills the process,
-  harmless packets then do not lose an attempt too.
+- A packet that may have crashed earlier workers starts only when nothing else waits and all settlements are answered.
+  Another crash then does not use up the attempts of harmless packets.
 """
 
 from __future__ import annotations
@@ -81,8 +81,8 @@ class Scheduler(Session):
 
         If the list is empty, the slot must wait for `wake` or for its `timeout`.
         """
-        # Spin instead of blocking. A blocked thread would acquire this lock while it still lacks the interpreter lock,
-        # and so block the next thread. Such a lock convoy persists, and costs two thread switches for each packet.
+        # Spin instead of blocking. A blocked thread wakes up holding this lock but not the GIL, so the next thread
+        # blocks too. Such a lock convoy persists, and costs two thread switches for each packet.
         while not self.lock.acquire(False):
             sleep(0)
         try:
@@ -144,7 +144,7 @@ class Scheduler(Session):
         slot.halves.append(slot.packets[:middle])
 
     def _learn_from(self, slot: Slot, verdicts: Verdicts, now: float) -> Verdicts:
-        """Update the group hold, slow start and breaker from a call's verdicts. Return the verdicts to send."""
+        """Update the group's pause, slow start and circuit breaker from a call's outcomes. Return those to send."""
         if self.signalled:  # do not count failures, because the signal may have killed the handler's subprocesses
             verdicts = [RELEASED if verdict.unexpected else verdict for verdict in verdicts]
         for verdict in verdicts:
@@ -225,7 +225,7 @@ class Scheduler(Session):
             self._wake_one()
 
     def _wake_one(self) -> None:
-        """Wake one idle slot. If packets remain after that slot has taken its share, it wakes the next slot."""
+        """Wake one idle handler. If packets remain after it has taken some, it wakes the next handler."""
         if self._woken is None and self._idle:
             self._woken, _ = self._idle.popitem()
             self._woken.wake()
@@ -277,7 +277,7 @@ class Scheduler(Session):
         return TimeoutError(f"the handler exceeded its time limit of {self.time_limit:g} s")
 
     def abandon(self, slot: Slot, verdicts: Verdicts | None, now: float) -> None:
-        """Retire a slot, and settle its call without waiting for the handler. Packets with no verdict are released."""
+        """Stop using a slot, and settle its packets without waiting for the handler. Unfinished ones are released."""
         calls = [slot.packets, *slot.halves]
         if verdicts:
             self._conclude(slot, verdicts, now)

@@ -159,18 +159,18 @@ class Session:
         if not response.expiry:
             return 0.0
         offset = now - (response.expiry - response.grants[0].lease_ms / 1000)
-        # Let the offset rise slowly. Otherwise all deliveries would look old after the node's clock is set back.
+        # Keep the smallest clock difference seen, but let it rise slowly, in case the node's clock was set back.
         self._clock_offset = min(offset, self._clock_offset + 0.001)
         return offset - self._clock_offset
 
     def schedule(self, lane: Lane, now: float) -> None:
-        """List a lane as runnable if its next packet could start."""
+        """Queue a repository for a handler, if it has waiting packets and none is running."""
         if lane.queue and not lane.running and not lane.runnable:
             lane.runnable, lane.waiting_since = True, now
             self.runnable.append(lane)
 
     def pop_runnable(self, now: float) -> Lane | None:
-        """Return the next lane that may start. A lane whose lease may have expired is skipped until it is renewed."""
+        """Return the next repository that may start. Skip one whose lease may have expired, until that is renewed."""
         while self.runnable:
             lane = self.runnable.popleft()
             lane.runnable = False
@@ -179,7 +179,8 @@ class Session:
         return None
 
     def finish(self, lane: Lane, verdicts: list[Verdict]) -> None:
-        """Settle one running packet for each verdict. Queue the other packets again, unless the grant has ended."""
+        """Settle the first running packets, one for each verdict. Queue the others again, unless the lease has ended.
+        """
         packets, lane.running = lane.running, []
         self.running -= 1
         if verdicts.count(PLAIN_DONE) == len(packets):

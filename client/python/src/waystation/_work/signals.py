@@ -21,7 +21,7 @@ _CLEANUP_TIME = 5.0
 
 
 class _Handler:
-    """Wraps a signal's previous handler. It also works without listeners, because the program may call it later."""
+    """Notifies the workers of a signal, then calls the previous handler. A program may call it after they stop."""
 
     def __init__(self, former: Any) -> None:
         self.former = former
@@ -92,7 +92,7 @@ def _is_default(handler: Any) -> bool:
 
 
 def _repeat_for_server(number: int) -> None:
-    """Raise the signal again if the program is a server, which would otherwise keep running after its worker stops.
+    """Raise the stop signal again if the program listens on a port. Such a server would outlive its stopped worker.
 
     Other programs do not get the signal again, because it could interrupt their cleanup after `work`.
     """

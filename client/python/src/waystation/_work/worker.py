@@ -1,4 +1,5 @@
-"""One call of `work`: it starts the slots and the stream, replaces retired slots, and waits for the end."""
+"""One call of `work`: it starts the handlers' threads, tasks or processes, replaces stuck ones, and waits for the end.
+"""
 
 from __future__ import annotations
 
@@ -130,7 +131,7 @@ class Worker:
                     self._dismiss(slot)
 
     def _on_signal(self) -> bool:
-        """Start or abort the drain. If the drain is already over, return False so that the signal ends the process."""
+        """A first signal stops gracefully, a later one at once. Return False if the signal should end the process."""
         self._scheduler.draining = self._scheduler.signalled = True
         self._stopping_since = min(self._stopping_since, monotonic())
         if monotonic() - self._stopping_since < _REPEATED_SIGNAL:

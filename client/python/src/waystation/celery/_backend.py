@@ -1,4 +1,4 @@
-"""The result backend. Each task has a temporary log of its states, and each saved group has one too."""
+"""The result backend. The states of each task, and each saved Celery group, are packets in a temporary repository."""
 
 from __future__ import annotations
 
@@ -184,7 +184,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         group_id, results = header_result_args[:2]
         self._chord(group_id).open()
         body.options[_OPENED] = True
-        # If the header has nested groups, save it to nest the results later. Skip a UserList, because it is lazy.
+        # Save the shape of nested groups, to nest the results alike later. Iterating a UserList would evaluate it.
         if not isinstance(results, UserList) and any(isinstance(result, GroupResult) for result in results):
             header = {"result": self.app.GroupResult(*header_result_args).as_tuple()}
             self._log("group", group_id).append(ensure_bytes(self.encode(header)), None, "state")
@@ -228,7 +228,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return list(values.values()) if header is None else self._arrange(header, values)
 
     def _arrange(self, result: Any, values: dict[str, Any]) -> Any:
-        """Arrange `values` in the shape of the chord's header. Avoid the tasks' stored results, which may expire."""
+        """Nest `values` like the chord's groups. Read a stored result only if `values` lacks it, as those expire."""
         if isinstance(result, GroupResult):
             return [self._arrange(child, values) for child in result.results]
         if result.id in values:

@@ -1,4 +1,4 @@
-"""The bindings of all exchanges, which processes share through one log."""
+"""The bindings of all exchanges. Processes share them as packets in one repository, which each process reads."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ MAX_AGE = 0.5
 CHECK_INTERVAL = 5.0
 """A consumer checks this often that its bindings are still stored. A namespace at its disk limit deletes them."""
 
-# A process rewrites its bindings at this interval, because log entries expire.
+# A process stores its bindings again at this interval, because stored bindings expire.
 _REWRITE_AFTER = 6 * 3600.0
 _LISTENER_LIFETIME = 900.0
 _EVENT_PAUSE = 15.0
@@ -38,7 +38,7 @@ class Binding(NamedTuple):
         return self.type == "fanout" or self.key == routing_key
 
     def for_listeners(self) -> Binding:
-        """Return the binding that the exchange's listeners share. A topic exchange has one for each pattern."""
+        """Return the binding that an exchange's temporary queues share. A topic exchange has one for each pattern."""
         if self.type == "topic":
             return self._replace(queue="")
         return Binding(self.exchange, "fanout", "", "")
@@ -61,7 +61,7 @@ class Bindings:
         return list({b.queue or b: b for b in matching}.values())
 
     def route_event(self, exchange: str, routing_key: str) -> list[Binding]:
-        """Like `route`, but use cached bindings in an outage, so that heartbeats do not block the worker's loop."""
+        """Return the matching bindings. In an outage use the cache, so that heartbeats do not block the worker."""
         if time.monotonic() - self._failed_at > _EVENT_PAUSE:
             try:
                 return self.route(exchange, routing_key)

@@ -122,7 +122,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     def queue_bind(self, queue: str, exchange: str = "", routing_key: str = "", **_: Any) -> None:
         binding = self._binding(queue, exchange, routing_key)
         declared = self._queues.declared.get(queue, Declaration())
-        # Only exclusive and broadcast queues become listeners. Other queues may have consumers that share the messages.
+        # Only exclusive and broadcast queues are private to this process. Other queues may have several consumers.
         broadcast = binding.type == "fanout" or "x-expires" in declared.arguments
         if not (declared.exclusive or (declared.auto_delete and broadcast)):
             self._bindings.add(binding)

@@ -1,4 +1,4 @@
-"""Detects when a chord is complete. The node numbers a log's entries, so exactly one part sees that it is the last."""
+"""Detects when a chord is complete. The node numbers its tasks' outcomes, so exactly one task sees that it is last."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _LOST = "the node has deleted the chord's state before its end: raise the namesp
 
 
 class Chord:
-    """Stores a chord's finished parts in one log and its size in another, so that only the last part reads all parts.
+    """Stores a chord's size apart from its tasks' outcomes, so that only the last task has to read all outcomes.
 
     Entries are kept for the whole retention, because a chord's duration is unknown and a lifetime cannot be extended.
     """
@@ -23,7 +23,8 @@ class Chord:
         self._control = Log.temporary(link, "celery/chord", group_id)
 
     def open(self) -> None:
-        """Write a first entry to the control log. If the log is empty later, it must have been deleted."""
+        """Write a first entry. If there are no entries later, that shows that the node has deleted the chord's state.
+        """
         self._control.append(b"0", None, "open")
 
     def set_size(self, size: int) -> None:
@@ -64,7 +65,7 @@ class Chord:
         self._control.append(b"%d" % self._parts.position, None, "finished")
 
     def _read_control(self, entries: list[Entry]) -> tuple[int | None, int]:
-        """Return the chord's size (None if unknown), and the sequence at which earlier runs end in the parts log."""
+        """Return the chord's size (None if unknown), and the last outcome's sequence from earlier runs of this id."""
         size, grown, earlier = None, 0, 0
         for entry in entries:
             if entry.kind == "size":

@@ -1,10 +1,10 @@
 """The consuming side of a channel: its queues' work streams, the prefetch count, and the unacknowledged messages.
 
-Kombu gets a message only while the number of unacknowledged messages is below the prefetch count. The streams may hold
-spare packets, because each stream's credit is the whole prefetch count. While tasks are quick, the credit is even
-higher, because a lease takes a round trip through the node's log. If a spare packet waits for a second, all spare
-packets are released without counting an attempt, and the streams pause until kombu has room again. Acknowledgements of
-quick tasks are sent in batches, because each request costs about as much CPU as a task.
+Kombu gets a message only while the number of unacknowledged messages is below the prefetch count. Each stream may fetch
+that many packets by itself, so together they may hold spare packets. While tasks are quick, they fetch even more, to
+hide the time that the node needs to replicate a lease. If a spare packet waits for a second, all spare packets are
+released without counting an attempt, and the streams pause until kombu has room again. Acknowledgements of quick tasks
+are sent in batches, because each request costs about as much CPU as a task.
 
 A thread does this housekeeping, because kombu's loop may be busy with a task.
 """
@@ -204,7 +204,7 @@ class Inbox:
 
     def _open(self, queue: str, credit: int) -> Consumer:
         self._queues.create(queue)
-        # `stall` lets the node renew a busy worker's leases for a whole day, because Celery has its own time limits.
+        # The node may keep renewing a blocked worker's leases for a day (`stall`): Celery has its own time limits.
         options = StreamOptions(
             group_of(queue), lease=self._queues.lease, max_batch=1, existing_group=True, stall=86400
         )
@@ -251,7 +251,7 @@ class Inbox:
                 info = envelope["delivery_info"]
                 info["redelivered"] = info.get("redelivered") or packet.attempt > 1
                 return envelope, packet
-            # The task is not due yet, because its eta exceeded the longest delay of a packet. Publish it again.
+            # The task is not due yet: its eta is further away than a packet can be delayed. Publish it again.
             try:
                 self._put_again(feed, envelope, packet)
             except WaystationError as error:
@@ -323,7 +323,7 @@ class Inbox:
     def _keep_house(self) -> None:
         next_tick = 0.0
         while not self._closed:
-            # Poll for finished tasks, because Celery does not notify its main process. Poll less often for long tasks.
+            # Poll for finished tasks, because Celery does not report their end here. Poll less often for long tasks.
             age = time.monotonic() - self._started_at
             longest = _ACK_INTERVAL if self._read_ahead else _TICK
             self._started.wait(min(max(age / 8, 0.001), longest) if self._running else longest)

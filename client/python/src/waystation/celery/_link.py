@@ -48,7 +48,7 @@ class Link:
         return request(lambda timeout: run(self.client._transport.call(method, path, body, timeout=timeout)))
 
     def read(self, path: str, wait: float) -> Any:
-        """Make a GET request, through the shortcut if possible. The node may delay its answer by `wait` seconds."""
+        """Make a GET request, from the caller's thread if possible. The node may delay its answer by `wait` seconds."""
         return request(functools.partial(self._read, path, wait))
 
     def _read(self, path: str, wait: float, timeout: float) -> Any:
@@ -69,13 +69,13 @@ class Link:
             try:
                 return self.publish_exactly(repo, content, deliver_after=allowed or None, **options)
             except InvalidArgumentError as error:
-                # Find an allowed delay by trial, because reading the retention needs the permission `monitor`.
+                # The delay exceeds the retention. Try a shorter one: our key may not be allowed to read the retention.
                 if error.field != "deliver_after" or allowed < 1:
                     raise
                 self._longest_delay = allowed / 4
 
     def publish_exactly(self, repo: str, content: bytes, **options: Any) -> int:
-        """Like `publish`, but a `deliver_after` beyond the retention is refused."""
+        """Publish a packet, and return its sequence. A `deliver_after` beyond the retention raises an error."""
         return request(functools.partial(self._publish, repo, content, options))
 
     def _publish(self, repo: str, content: bytes, options: dict[str, Any], timeout: float) -> int:

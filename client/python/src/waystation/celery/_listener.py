@@ -1,4 +1,5 @@
-"""A private, temporary queue for remote control and events. It reads its exchange's log, without a consumer group."""
+"""A private, temporary queue for remote control and events. It reads its exchange's repository without taking leases.
+"""
 
 from __future__ import annotations
 

@@ -34,8 +34,8 @@ class Log:
     def temporary(cls, link: Link, repo: str, key: str) -> Log:
         """Return a log that leaves nothing behind once its entries have expired.
 
-        The repository is named like that of an unordered packet, because the node forgets only such repositories. It
-        still accepts further packets under that name, and numbers them as usual.
+        The node forgets an empty repository only if its name has the suffix of an unordered packet, so this name gets
+        that suffix. The node still accepts further packets under the name, and numbers them as usual.
         """
         return cls(link, f"{repo}~unordered-{hashlib.sha256(key.encode()).hexdigest()[:32]}", unordered=True)
 
@@ -49,7 +49,7 @@ class Log:
         )
 
     def append_nowait(self, content: bytes, lifetime: float) -> None:
-        """Store an entry without waiting. `lifetime` must not exceed 60 s, because a retention may be that short."""
+        """Store an entry without waiting. A `lifetime` above 60 s may exceed the retention, and be refused."""
         self._link.client.publish_nowait(self._repo, content, time_to_live=lifetime, deliver_after=lifetime * 0.99)
 
     def read(self, *, wait: float = 0, limit: int = _PAGE) -> list[Entry]:

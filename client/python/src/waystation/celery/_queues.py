@@ -21,7 +21,7 @@ from ._link import Link, UnsupportedError
 
 OPTIONS = ("confirm_publish", "eta_lead", "lease", "priority_steps", "queue_order_strategy")
 
-# Higher than the node's default of 5, because all prefetched tasks lose an attempt when their worker is killed.
+# Higher than the node's default of 5, because killing a worker uses up one attempt of each task that it has prefetched.
 _MAX_ATTEMPTS = 10
 _MAX_NAME = 128 - len("celery.")  # a group's name has at most 128 bytes
 _ARGUMENTS = ("x-max-priority", "x-message-ttl", "x-queue-type", "x-queue-mode", "x-ha-policy")
@@ -54,7 +54,7 @@ class Queues:
         self._confirm = options.get("confirm_publish", True)
         self._eta_lead = float(options.get("eta_lead", 0))
         self.lease: float | None = options.get("lease")
-        # These options exist only for Redis, where 0 is the highest priority.
+        # These options exist only for Redis. If they are set, use Redis's order, in which priority 0 is the highest.
         redis_order = "priority_steps" in options or "queue_order_strategy" in options
         self._priorities = ("high", "normal", "low") if redis_order else ("low", "normal", "high")
         self.declared: dict[str, Declaration] = {}
@@ -146,7 +146,8 @@ class Queues:
         }
         content, delay, client = _message.encode(envelope), self.delay_of(envelope), self._link.client
         if (repo := _message.repo_of(envelope)) is not None:
-            # Do not shorten the delay of an ordered task, because publishing it again later would change the order.
+            # An ordered task needs its full delay. If it arrived early and were published again, it would lose its
+            # place.
             self._link.publish_exactly(f"{_prefix(queue)}repo/{repo}", content, deliver_after=delay or None, **options)
         elif confirm or self._confirm or delay or _outage.must_wait():
             self._link.publish(_prefix(queue) + "any", content, delay, unordered=True, **options)

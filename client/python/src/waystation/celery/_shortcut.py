@@ -30,12 +30,12 @@ class Shortcut:
         self._idle = _runtime.PerProcess(list[tuple[str, socket.socket]])
 
     def open(self) -> None:
-        """Enable the shortcut to the client's current node. Call this after a request of the client has succeeded."""
+        """Allow direct requests to the client's current node for a while. Call it after a normal request succeeded."""
         self._address = self._client._transport.nodes.pick()
         self._open_until = time.monotonic() + _OPEN_FOR
 
     def request(self, method: str, path: str, timeout: float, body: bytes = b"", wait: float = 0) -> bytes | None:
-        """On success, return the response body, and otherwise None. The node may answer `wait` seconds late."""
+        """Try a request once. Return the body, or None on any failure. `wait` is the time allowed for long polling."""
         if time.monotonic() > self._open_until:
             return None
         address, connection, response = self._address, None, ResponseParser()

@@ -44,7 +44,7 @@ def note_outage(task_id: str) -> None:
 
 
 def has_overrun(task_id: str) -> bool:
-    """Report whether a task with acks_late reached its hard time limit after an outage. Such a task must run again."""
+    """Report whether an acks_late task that waited for the cluster has passed its hard time limit, so must rerun."""
     return time.time() >= _deadlines.get(task_id, math.inf)
 
 
