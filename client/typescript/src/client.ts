@@ -28,13 +28,13 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
   /** How long a publish or another call keeps trying. Default: 60 s. Pass `Infinity` to retry without a limit. */
   timeoutMs?: number | undefined;
   /**
-   * A stable name for this publisher. Its first publish fences every earlier process that uses the same name. The name does not
-   * deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
+   * A stable name for this publisher. After its first publish, the cluster refuses packets from earlier processes with that name.
+   * The name does not deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
    */
   producer?: string | undefined;
-  /** The window is full once this many packets wait for their receipts. Default: 4,096. */
+  /** How many packets may wait for their receipts before the client counts as full. Default: 4,096. */
   window?: number | undefined;
-  /** The window is also full once this many bytes of content wait for receipts. Default: 64 MiB. */
+  /** How many bytes of content may wait for receipts before the client counts as full. Default: 64 MiB. */
   windowBytes?: number | undefined;
 }
 
@@ -100,7 +100,7 @@ export class Client {
     this.#publisher = new Publisher(this.#connection, this.#window, producer);
     this.admin = new Admin(({ idempotent, lasts, ...request }, given = {}) => {
       checkCall(given, CALL_OPTIONS);
-      // A cancel that comes too late gets the status 409. The caller receives that as a normal result.
+      // Cancelling a packet that is already settled gets the status 409. Return that as a result, not as an error.
       const accept = request.method === "DELETE" && request.path.includes("/packets/") ? 409 : undefined;
       const patience = lasts ? { silenceMs: given.timeoutMs ?? Infinity } : {};
       return this.#connection.json({ ...(request as Request), accept, ...patience }, { ...given, repeatable: idempotent });
@@ -151,10 +151,10 @@ export class Client {
   }
 
   /**
-   * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way to publish.
-   * The packets may belong to different repositories, and are read only while the window has room. If a packet fails, no later packet
-   * of its repository is accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError.
-   * `timeoutMs` applies to each packet.
+   * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way
+   * to publish. The packets may belong to different repositories, and are read only while fewer than `window` packets
+   * wait for receipts. If a packet fails, no later packet of its repository is accepted. The call then stops reading,
+   * waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies to each packet.
    */
   async publishMany(packets: Iterable<RepoPacket> | AsyncIterable<RepoPacket>, options: PublishManyOptions = {}): Promise<number> {
     checkCall(options, PUBLISH_MANY_OPTIONS);
@@ -167,12 +167,12 @@ export class Client {
     return publishMany(this.#publisher, this.#window, packets, encode, options);
   }
 
-  /** Whether the window is full. `publish` still queues packets then, so a loop that publishes should await `room()`. */
+  /** Whether too many packets or bytes wait for receipts. `publish` still queues more, so a loop should await `room()`. */
   get full(): boolean {
     return this.#window.full;
   }
 
-  /** Resolves once the window is not full. */
+  /** Resolves once the packets that wait for receipts are below the limits `window` and `windowBytes`. */
   async room(options: Pick<CallOptions, "signal"> = NO_OPTIONS): Promise<void> {
     checkCall(options, WAIT_OPTIONS);
     await this.#window.room(options.signal);
@@ -236,20 +236,21 @@ export class Client {
   }
 
   /**
-   * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run one
-   * at a time and in order. Resolves when the worker has drained: after `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or
-   * `close`. It reconnects automatically. It rejects only if a node refuses the worker permanently, or if the worker stops before the node has answered.
+   * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run
+   * one at a time and in order. The worker stops on `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or `close`, and the
+   * promise resolves once it has finished its packets. It reconnects automatically. It rejects only if a node refuses
+   * the worker permanently, or if the worker stops before the node has answered.
    */
   work(group: string, handler: Handler, options: WorkOptions = {}): Promise<void> {
     return this.#workers.work(group, handler, options);
   }
 
-  /** Like `work`, but each call gets up to `maxBatch` consecutive packets of one repository. */
+  /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
   workBatch(group: string, handler: BatchHandler, options: WorkOptions = {}): Promise<void> {
     return this.#workers.workBatch(group, handler, options);
   }
 
-  /** Like `work`, but each call gets up to `size` packets of different repositories. */
+  /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
   workAcross(group: string, handler: AcrossHandler, options: AcrossOptions = {}): Promise<void> {
     return this.#workers.workAcross(group, handler, options);
   }

@@ -19,9 +19,8 @@ export class WaystationError extends Error {
   readonly detail: string;
   /** How long the client should wait before a retry. It is 0 if the node asked for no delay. */
   readonly retryAfterMs: number;
-  /** The position that the node expects next. It is set only if the code is `GAP`. */
+  /** With the code `GAP`, an earlier packet of this producer is missing. This is the packet number that the node expects next. */
   readonly expectedSequence: number;
-  /** The error that has led to this one, if any. */
   declare cause?: unknown;
 
   constructor(code: string, message: string, details: ErrorDetails = {}) {
@@ -64,7 +63,7 @@ export class OutcomeUnknownError extends WaystationError {
   override name = "OutcomeUnknownError";
 }
 
-/** Another process has opened the same producer name. */
+/** Another process has started to publish under the same producer name, so this client's packets are refused. */
 export class FencedError extends WaystationError {
   override name = "FencedError";
 }
@@ -102,7 +101,6 @@ const CLASSES = new Map<string, typeof WaystationError>([
   ["CLOSED", ClosedError],
 ]);
 
-/** Returns an error of the class that belongs to the code. */
 export function errorOf(code: string, message: string, details?: ErrorDetails): WaystationError {
   return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }

@@ -22,7 +22,7 @@ export function threads(module: string | URL, options: PoolOptions = {}): Pooled
   return pooled(startThread, module, options);
 }
 
-/** Like `threads`, but uses child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
+/** Runs a module's handler in child processes. The worker survives a handler that crashes, hangs or runs out of memory. */
 export function processes(module: string | URL, options: PoolOptions = {}): PooledHandler {
   return pooled(startProcess, module, options);
 }
@@ -39,7 +39,7 @@ function pooled(start: typeof startThread, module: string | URL, options: PoolOp
   return Object.assign((input: Packet | Packet[]) => pool.call(input as BatchPacket | BatchPacket[]), { [OPEN]: (calls: number) => pool.open(calls) });
 }
 
-/** A pool of threads or processes. A call uses an idle member or starts a new one, so the workers' concurrency limits the pool's size. */
+/** A pool of threads or processes. It has no size limit of its own: a handler call starts a new one if none is idle. */
 class Pool {
   private readonly members = new Set<Member>();
   private idle: Member[] = [];
@@ -69,7 +69,7 @@ class Pool {
     }
   }
 
-  /** Starts a member for a waiting call. The call's time limit restarts afterwards, because loading the handler may be slow. */
+  /** Starts a thread or process for a waiting call. Loading the handler may be slow, so the call's time limit restarts afterwards. */
   private async replace(packets: (Packet & Limited)[]): Promise<Member> {
     try {
       for (const packet of packets) packet[RESTART_LIMIT]?.(LOAD_ALLOWANCE_MS);

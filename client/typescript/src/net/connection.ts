@@ -7,7 +7,6 @@ import { Nodes, type NodeState } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses, Transport } from "./platform.js";
 import { isLoopback, type Settings } from "./settings.js";
 
-/** The description of one HTTP request to a node. */
 export interface Request {
   method: "GET" | "POST" | "DELETE";
   /** The escaped path, including the query. */
@@ -74,7 +73,7 @@ export class Connection {
     return this.transport.pulses;
   }
 
-  /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
+  /** The address of the node to use. It changes if that node fails or a nearer one answers. Await the first probes before reading it. */
   get address(): string {
     return this.nodes.pick(this.current % this.addresses.length);
   }
@@ -210,12 +209,12 @@ export class Connection {
     throw errorFromResponse(address, response, await readAll(response.body, MAX_ANSWER));
   }
 
-  /** Like `stream`, but returns the whole body. */
+  /** Sends one request to one node, and returns the whole response body. */
   async send(address: string, request: Request): Promise<Uint8Array> {
     return readAll((await this.stream(address, request)).body, MAX_ANSWER);
   }
 
-  /** Like `send`, but parses the body. */
+  /** Sends one request to one node, and parses the response as JSON. */
   async jsonAt<T>(address: string, request: Request): Promise<T> {
     return parseJson(await this.send(address, request)) as T;
   }

@@ -2,7 +2,7 @@
 //
 // Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
 // without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second,
-// while another node does answer. That other node is the witness. Without a witness, the client's own network may be at fault.
+// while another node does answer. If no node answers, none is blamed, because the client's own network may be at fault.
 //
 // There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
 // for the Go client.
@@ -10,14 +10,14 @@ import { unref } from "../timing.js";
 
 /** A node's silence is measured by counting ticks, so that a blocked event loop is not mistaken for a silent node. */
 const TICK_MS = 200;
-/** The longest time between two probes of a node that is in use. For a failed node, MAX_RETRY_INTERVAL_MS applies instead. */
+/** The longest time between two probes of a node that is in use. The next constant is that limit for a failed node. */
 const CHECK_INTERVAL_MS = 2000;
 const MAX_RETRY_INTERVAL_MS = 5000;
-/** How long to wait for other nodes after the first answer. Slower nodes are far or down. */
+/** After the first node has answered a probe, how long to wait for the others before choosing a node. */
 const GRACE_MS = 25;
 /** How long the first requests wait for any node to answer a probe. */
 const MAX_MEASURING_MS = 1000;
-/** How long a failed node is avoided. /readyz needs this long to report that a node is cut off from its cluster. */
+/** How long a failed node is avoided. Probes cannot decide sooner: a node that is cut off reports itself ready for this long. */
 const AVOID_MS = 5000;
 /** How many probes measure a node's round trip. A node that seems far gets CERTAIN_SAMPLES probes, because it may only be busy. */
 const FIRST_SAMPLES = 3;
@@ -118,12 +118,12 @@ export class Nodes {
     return (near ?? inTurn.find((node) => node.state !== "down" && !node.overdue) ?? inTurn[0]!).address;
   }
 
-  /** Makes `pick` prefer any other node for a few seconds. */
+  /** Prefers any other node to this address for a few seconds. */
   avoid(address: string): void {
     this.at(address).avoidUntil = performance.now() + AVOID_MS;
   }
 
-  /** If `pick` still needs measurements, returns a promise that resolves when they are complete. Otherwise returns undefined. */
+  /** Returns a promise that resolves once the first probes have measured the nodes, or undefined if there is no need to wait. */
   measure(): Promise<void> | undefined {
     if (this.measured || this.addresses.length === 1) return undefined;
     return (this.firstMeasurement ??= new Promise((resolve) => {

@@ -15,8 +15,8 @@ export class BatchError extends WaystationError {
 }
 
 /**
- * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
- * that were already sent, because it accepts positions only without gaps.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later
+ * packets that were already sent, because the packets are numbered and it accepts no gap.
  */
 export function publishBatch(publisher: Publisher, packets: Encoded[], options: CallOptions): Promise<Receipt[]> {
   return new Promise((resolve, reject) => {

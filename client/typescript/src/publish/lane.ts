@@ -1,19 +1,19 @@
-// A lane is the queue of one repository. It selects the next packets to send, assigns their positions, and processes the node's
-// answers. It has no clock and no IO.
+// A lane is the queue of one repository. It selects the next packets to send, gives them consecutive numbers
+// (positions), and processes the node's answers. It has no clock and no IO.
 //
 // The node accepts a producer's positions only in order, and answers a repeated position with the original receipt. So
 // after any failure the lane resends from its oldest packet, without knowing what arrived. Requests on different
 // connections can overtake each other, so a lane has at most one request in flight. The caller must call `answer` after each `take`.
 //
 // A packet gets its position when it is first sent, and a position is never used for another packet. If a numbered
-// packet ends without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets are
-// then renumbered from 1 under a higher epoch. Before that, those with an unknown outcome are resent under their old
-// positions, because they may have been accepted there.
+// packet ends without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets
+// are then renumbered from 1 under a higher generation number, the epoch. Before that, packets with an unknown outcome
+// are resent under their old positions, because they may have been accepted there.
 import { errorOf } from "../errors.js";
 import { MAX_OVERHEAD, type Outgoing, type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
 
-/** For each producer and repository, the node remembers the receipts of this many positions. */
+/** The limit on one repository's unconfirmed packets. A node remembers this many receipts, so it recognizes any resend. */
 export const MAX_IN_FLIGHT = 1024;
 const MIN_IN_FLIGHT = 16;
 
@@ -26,7 +26,7 @@ export interface Entry extends Outgoing {
   inFlight: boolean;
   /** Whether an earlier try may have been accepted, or may still be on its way to the node. */
   maybeAccepted: boolean;
-  /** Whether the caller has received a receipt or an error. An ended entry stays in the lane while later packets depend on its position. */
+  /** Whether the caller has received a receipt or an error. The packet may stay queued, to leave no gap before later packets. */
   ended: boolean;
 }
 
@@ -41,7 +41,7 @@ export class Lane<E extends Entry> {
   refusal: Refusal | undefined;
   /** The longest delay that the last answer asked for. */
   askedMs = 0;
-  /** Whether the node has refused this lane's epoch because it knows a higher epoch of the producer. */
+  /** Whether the node has refused the packets because their producer name was opened again, with a higher epoch. */
   fenced = false;
   private hole: boolean;
   private next = 1;
@@ -49,12 +49,12 @@ export class Lane<E extends Entry> {
   private sent = 0;
   private untidy = false;
 
-  /** Epoch 0 means that the lane must get an epoch before it sends. `positioned` is false for the lane of an unordered packet. */
+  /** The epoch is the generation of the packet numbers; 0 means none yet. `positioned` is false if packets are not numbered. */
   constructor(public epoch: number, readonly positioned: boolean) {
     this.hole = positioned && epoch === 0;
   }
 
-  /** Notifies the lane that one of its entries was withdrawn. */
+  /** Records that a caller has given up a queued packet, so that the next step removes the packet. */
   withdrawn(): void {
     this.untidy = true;
   }
@@ -136,8 +136,8 @@ export class Lane<E extends Entry> {
         return;
       case "GAP":
       case "UNKNOWN_PRODUCER": {
-        // If the expected position was in this frame, a resend or an earlier try that is still in flight can fill the gap.
-        // Otherwise the gap is permanent: a packet was dropped, or the node has lost its state, as after a restore.
+        // The node lacks an earlier packet. If that packet was in this request, a resend or a try that is still in flight will
+        // supply it. Otherwise the gap is permanent: the packet was dropped, or the node has lost its state, as after a restore.
         const expected = refusal.code === "GAP" ? refusal.expectedSequence : 1;
         if (wasSent(expected) || expected > entry.position) return;
         entry.maybeAccepted = false;
@@ -147,7 +147,7 @@ export class Lane<E extends Entry> {
       case "FENCED":
         this.hole = this.fenced = true;
         if (!entry.maybeAccepted) return;
-        // The outcome stays unknown. The node refuses the old epoch, and a resend under a new epoch could store the packet twice.
+        // Give up with an unknown outcome. The node refuses resends with the old numbers, and new numbers could store a duplicate.
         if (!entry.ended) finish(entry, undefined, errorOf("UNKNOWN", `the packet may have been accepted before its producer was fenced: ${refusal.detail}`));
         break;
       default:
@@ -162,7 +162,7 @@ export class Lane<E extends Entry> {
     else if (accepted === this.limit) this.limit = Math.min(MAX_IN_FLIGHT, this.limit + (this.limit >> 1));
   }
 
-  /** Removes ended entries. An entry that may have been accepted stays until the outcomes of all later packets are known. */
+  /** Removes finished packets. One that may have been stored stays as long as a later packet has an unknown outcome. */
   private tidy(): void {
     this.untidy = false;
     const lastUnknown = this.entries.findLastIndex((entry) => entry.maybeAccepted && !entry.ended);
@@ -171,7 +171,6 @@ export class Lane<E extends Entry> {
       if (entry.position !== 0) this.hole = true;
       return false;
     });
-    // If an ended entry remains, `tidy` must run again later.
     this.untidy = this.entries.some((entry) => entry.ended);
   }
 }

@@ -5,13 +5,13 @@ import { malformed } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
 
 /**
- * The client's producer name and epoch. A random name is unique, so each lane can raise its own epoch. For a stable name,
- * the cluster issues the epochs, and each new epoch fences the earlier epochs.
+ * The client's producer name and epoch. An epoch is one generation of packet numbers, and the node refuses all but the highest. A
+ * random name is unique, so the client raises its epochs itself. For a name that the user has set, the cluster issues them.
  */
 export class Producer {
   /** The producer's name, encoded as the first field of a Position message. */
   readonly field: Uint8Array;
-  /** The epoch with which new lanes start. For a stable name, it is 0 until `open` succeeds. */
+  /** The epoch in which a new repository's packets are numbered. For a name that the user set, it is 0 until `open` succeeds. */
   epoch: number;
   /** Whether a requested epoch has not arrived yet. It stays true after a failed request, because the cluster may have issued the epoch. */
   awaitsEpoch = false;
@@ -22,7 +22,7 @@ export class Producer {
     this.epoch = stableName === undefined ? 1 : 0;
   }
 
-  /** Requests the next epoch of the stable name, without retries. Concurrent calls share one request. */
+  /** Asks the cluster for the next epoch of the user's producer name, without retries. Concurrent calls share one request. */
   open(signal: AbortSignal): Promise<void> {
     const request = { method: "POST", path: "/v1/producers", body: { producer: this.stableName } } as const;
     this.awaitsEpoch = true;

@@ -28,7 +28,7 @@ const MAX_REQUESTS_PER_NODE = 8;
 const MAX_REQUESTS_PER_FAR_NODE = 32;
 const FAR_ROUND_TRIP_MS = 10;
 const MAX_FRAME_BYTES = 4 << 20;
-/** No further lane is added to a frame that has reached one of these limits, so that several frames can be in flight. */
+/** A request that has reached one of these limits takes no more repositories, so that several requests can be in flight. */
 const FULL_FRAME_PACKETS = 512;
 const FULL_FRAME_BYTES = 1 << 20;
 /** The longest back-off after failures other than overload. It is short because a new leader is elected within about a second. */
@@ -51,7 +51,7 @@ export interface Pending extends Entry {
 }
 
 class RepoLane extends Lane<Pending> implements Routed {
-  /** Whether the lane is queued for a node, in flight, or waiting. The code that ends this state must call `advance`. */
+  /** Whether the lane is waiting to send, sending or backing off. Whatever ends that activity must call `advance`. */
   busy = false;
   partition = 0;
   layout = "";
@@ -64,7 +64,7 @@ class RepoLane extends Lane<Pending> implements Routed {
 export class Publisher {
   private readonly producer: Producer;
   private readonly sender: Sender;
-  /** The lane of each repository. Idle lanes are kept, because they store the repository's next position. */
+  /** The send queue (lane) of each repository. An empty queue is kept, because it stores the repository's next packet number. */
   private readonly lanes = new Map<string, RepoLane>();
   private evictAt = MAX_LANES;
   private readonly active = new Set<RepoLane>();
@@ -136,7 +136,7 @@ export class Publisher {
     return lane;
   }
 
-  /** Removes idle lanes, which later restart under a higher epoch. Lanes stay if the producer name is stable, because the cluster issues its epochs. */
+  /** Forgets idle repositories. Their numbering must restart in a higher epoch, which only a randomly named producer can pick. */
   private evictIdleLanes(): void {
     for (const [name, lane] of this.producer.stableName === undefined ? this.lanes : []) {
       if (this.active.has(lane)) continue;
@@ -163,7 +163,7 @@ export class Publisher {
       lane.startEpoch(producer.stableName === undefined ? lane.epoch + 1 : producer.epoch);
       this.advance(lane);
     } else if (lane.fenced && !producer.awaitsEpoch) {
-      // This client is not waiting for a new epoch, so the higher epoch belongs to another process.
+      // The node knows a higher epoch of our producer name. This client has not requested one, so another process uses the name.
       this.connection.platform.defer(() => this.fail(lane, producer.fencedError()));
     } else {
       producer.open(this.requests.signal).then(
@@ -231,7 +231,7 @@ export class Publisher {
     }
   }
 
-  /** Builds one frame from the first lanes of a queue. */
+  /** Builds one request from the packets of the first repositories in a node's queue. */
   private gather(queue: RepoLane[]): { frame: Pending[]; lanes: RepoLane[] } {
     const frame: Pending[] = [];
     const lanes: RepoLane[] = [];

@@ -7,7 +7,7 @@ import { toBytes } from "../wire/bytes.js";
 import { readAnswer, type Routes } from "../wire/publish.js";
 import { xxhash64 } from "./xxhash.js";
 
-/** A repository and its cached partition. The partition is valid while `layout` equals the router's layout. */
+/** A repository and its cached partition. `layout` records the hash seed and partition count for which the cache is valid. */
 export interface Routed {
   /** The repository's name, or "" for a packet that may go to any node. */
   readonly repo: string;
@@ -35,14 +35,14 @@ export class Router {
   private advertised: string[] = [];
   private clusterId = "";
   private seed = 0n;
-  /** Identifies the seed and the number of partitions. */
+  /** The hash seed and the number of partitions, as text. Cached partitions are invalid once it changes. */
   private layout = "";
   private leaders: { nodeId: string; term: number }[] = [];
   private refreshAt = 0;
 
   constructor(private readonly connection: Connection) {}
 
-  /** Whether the next request should ask for the routes. */
+  /** Whether the next request should ask which nodes lead the partitions. */
   get stale(): boolean {
     return performance.now() >= this.refreshAt;
   }
@@ -60,9 +60,9 @@ export class Router {
     return this.targets.get(address)?.nodeId || nodes.at(address).inOrder ? address : (this.addressOfNode.values().next().value ?? address);
   }
 
-  /** Records the routes that the node at `address` has sent. */
+  /** Records the partitions' leaders, as reported by the node at `address`. */
   learn(address: string, routes: Routes): void {
-    // Accept a new cluster id only from a configured address. In the client's network, an advertised address may lead to another cluster.
+    // Trust a new cluster id only from a configured address. Behind a NAT, a discovered address may lead to another cluster.
     const given = this.connection.settings.addresses.includes(address);
     if (routes.clusterId !== this.clusterId && !given) {
       this.failed(address);
@@ -117,7 +117,7 @@ export class Router {
     this.version++;
   }
 
-  /** Requests the routes from the selected addresses, by sending an empty frame to each. */
+  /** Asks the selected addresses for their node ids and the partitions' leaders, by sending each a request without packets. */
   private probe(select: (target: Target) => boolean): void {
     for (const address of new Set([...this.connection.addresses, ...this.advertised])) {
       const target = this.target(address);

@@ -12,7 +12,7 @@ const ANSWER_MS = 30_000;
 const MAX_SPARE_WRITERS = 4;
 const MAX_SPARE_BYTES = 3 << 20;
 
-/** Sends frames, and converts each answer or failure into one result for each packet. */
+/** Sends publish requests (frames), and converts each answer or failure into one result for each packet. */
 export class Sender {
   readonly router: Router;
   /** The maximum number of packets in a frame. It shrinks if a node or a proxy refuses a frame because of its size. */
@@ -47,7 +47,7 @@ export class Sender {
       if (performance.now() - startedAt >= silenceMs) this.unanswered++;
       const error = failure instanceof WaystationError ? failure : errorOf("UNKNOWN", messageOf(failure));
       const refusal = this.refusalOfFrame(address, error, frame.length);
-      // If the whole request is refused, such as for a revoked key, an earlier try may still have stored a packet. Its outcome stays unknown.
+      // A refusal of the whole request, such as for a revoked key, says nothing about earlier tries, which may have stored a packet.
       const unknown = errorOf("UNKNOWN", error.message);
       return frame.map((entry) => (entry.maybeAccepted && refusal === error && !error.retriable ? unknown : refusal));
     }
@@ -68,7 +68,7 @@ export class Sender {
       return again;
     }
     this.router.failed(address);
-    // Errors from a discovered address are always retried, because that node may just have a certificate for another name.
+    // Always retry an error from a discovered address. That node's certificate may be for another name, while other nodes work.
     return error.retriable || this.connection.settings.addresses.includes(address) ? error : again;
   }
 }

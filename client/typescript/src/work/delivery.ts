@@ -34,7 +34,7 @@ export class Delivery implements BatchPacket, Limited {
   /** When the lease expires, according to the node's clock. */
   leaseExpiresAt = 0;
   redelivered = false;
-  /** Whether this is an extra packet of a large lease. Such a packet uses no credit. */
+  /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
   extra = false;
 
   finished = false;
@@ -133,7 +133,7 @@ export class Delivery implements BatchPacket, Limited {
     this.#call!.limitFrom = performance.now() + delayMs;
   }
 
-  /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
+  /** Attaches the packet to a handler call. A packet that an earlier call left unsettled loses that call's result. */
   join(call: CallState): void {
     this.#call = call;
     this.discardReply();
@@ -169,7 +169,7 @@ export class Delivery implements BatchPacket, Limited {
     }
   }
 
-  /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
+  /** Discards the handler's result and follow-up packets. The reported cost stays, because it also applies to a failed attempt. */
   discardReply(): void {
     this.finished = false;
     this.result = this.nextPackets = undefined;

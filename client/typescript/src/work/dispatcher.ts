@@ -19,18 +19,18 @@ export interface DispatcherHost {
   wake(): void;
 }
 
-/** How long a lease waits for a free handler before it is returned. It also limits how long a suspect packet waits to run alone. */
+/** How long a lease waits for a free handler before it is returned, or a packet that may crash the worker waits to run alone. */
 const MAX_WAIT_MS = 1000;
-/** After this many consecutive packets, a lane yields to the other lanes. */
+/** After this many consecutive packets of one repository, the other waiting repositories get their turn. */
 const PACKETS_PER_TURN = 32;
-/** For this long after a HoldGroup, new deliveries are released, because their partition may not know of the hold yet. */
+/** After a handler pauses the group, packets that arrive within this time are given back. Other partitions learn of it late. */
 const HOLD_SPREAD_MS = 250;
 
-/** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
+/** Starts handler calls for the repositories that have leased packets, and turns the calls' outcomes into settlements. */
 export class Dispatcher {
   readonly readAhead: ReadAhead;
   readonly breaker: Breaker | undefined;
-  /** The number of calls whose settlements are not in the ledger yet. */
+  /** The number of handler calls whose settlements have not been recorded yet. */
   running = 0;
   /** If true, no further handler calls start. */
   draining = false;
@@ -38,8 +38,8 @@ export class Dispatcher {
   canReturn = false;
   unconfirmedReturns = 0;
   /**
-   * The lane whose suspect packet is next. That packet may have killed its earlier workers, so it starts
-   * only when no other packet waits in this worker. Otherwise repeated crashes would turn harmless packets into dead letters too.
+   * The repository whose next packet may have crashed earlier workers. That packet starts only when no other packet waits in this worker.
+   * Each crash uses up an attempt of every packet that the worker holds, so harmless packets would become dead letters too.
    */
   isolated: Lane | undefined;
   private isolatedAt = 0;
@@ -120,7 +120,7 @@ export class Dispatcher {
     return lane;
   }
 
-  /** Reports whether to release a lane's remaining packets, because the group is held or the handler is too slow for a large lease. */
+  /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
   private mustRelease(lane: Lane): boolean {
     if (lane.heldToken === lane.token) return true;
     return this.config.largeLeases && lane.handled >= this.config.maxBatch && lane.handlerMs > MAX_WAIT_MS;
@@ -244,7 +244,7 @@ export class Dispatcher {
     this.end(lane, call, true, reason);
   }
 
-  /** Removes the leases that should go back to the node, such as those that have waited too long. If `all` is true, it removes every waiting lease. */
+  /** Removes and returns the unstarted leases to give back, such as those that waited too long. If `all` is true, none is kept. */
   takeReturns(now: number, all: boolean): LeaseRef[] {
     const returns: LeaseRef[] = [];
     if (!this.canReturn) return returns;

@@ -6,7 +6,7 @@ import { LeaseLost } from "./outcomes.js";
 
 /** The worker's state for one repository. */
 export class Lane implements LeaseRef {
-  /** The lease token of the newest grant. */
+  /** The token of the repository's newest lease. */
   token = 0;
   queue: Delivery[] = [];
   /** The highest sequence of all packets that were queued. */
@@ -17,13 +17,13 @@ export class Lane implements LeaseRef {
   settlements: Settlement[] = [];
   resendAt = 0;
 
-  /** Whether a packet of the grant has failed. */
+  /** Whether a packet of the current lease has failed. */
   failed = false;
   /** Whether the lease has expired or was revoked. */
   lost = false;
-  /** True if the lease was lost on an earlier stream. The node may then redeliver the grant. */
+  /** True if the lease was given up on an earlier stream. If the node still considers it valid, it delivers the packets again. */
   mayRegain = false;
-  /** The token of a grant whose packets must not start because of a group hold. */
+  /** The token of a lease whose packets must not start, because a handler has paused the whole group. */
   heldToken = 0;
 
   leaseMs = 0;
@@ -34,13 +34,13 @@ export class Lane implements LeaseRef {
   renewAt = 0;
   /** The send times of the unanswered renewals. */
   renewalsSent: number[] = [];
-  /** How long renewals have been refused on this stream. A delayed answer is not a refusal, because it may be queued behind deliveries. */
+  /** For how long the node has refused renewals on this stream. Late answers do not count: they may be queued behind deliveries. */
   refusedMs: number | undefined;
 
-  /** Whether the lane is in the dispatcher's queue. `waitingSince` is the time at which it was queued. */
+  /** Whether the repository is queued for a free handler, and since when. */
   runnable = false;
   waitingSince = 0;
-  /** How many packets of the newest grant are finished. `handlerMs` is their total handler time. */
+  /** How many packets of the newest lease are finished, and how long their handlers took in total. */
   handled = 0;
   handlerMs = 0;
 
@@ -59,7 +59,7 @@ export class Lane implements LeaseRef {
     return this.lost || delivery.leaseToken !== this.token;
   }
 
-  /** Reports whether this packet of the newest grant is queued, running or being settled. */
+  /** Reports whether this packet of the newest lease is queued, running or being settled. */
   contains(sequence: number): boolean {
     if (sequence > this.highestSequence) return false;
     for (const queued of this.queue) if (queued.sequence === sequence) return true;
@@ -77,7 +77,7 @@ const RENEWAL_PATIENCE_MS = 2500;
  * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock
  * and no IO; times are milliseconds on the caller's monotonic clock. Its rules:
  *
- * - The packets of one repository run one at a time, in the order of their grant.
+ * - A grant is one lease with its packets. A repository's packets run one at a time, in the order of delivery.
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
  * - A grant that is redelivered after a reconnect adds only unknown packets, so none runs twice.
  * - The clock alone never ends a lease, because the node renews it while the event loop is blocked.
@@ -86,11 +86,11 @@ const RENEWAL_PATIENCE_MS = 2500;
  */
 export class Ledger {
   readonly lanes = new Map<string, Lane>();
-  /** The lanes with unsent settlements. */
+  /** The repositories with unsent settlements. */
   readonly unsent = new Set<Lane>();
   /** The number of settlements that the node has not answered. */
   unanswered = 0;
-  /** Maps each repository to the token of its newest grant that has ended on this stream. Late deliveries of that grant must not run. */
+  /** For each repository, the token of the newest lease that has ended on this stream. Packets that still arrive under it must not run. */
   private readonly endedGrants = new Map<string, number>();
 
   /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
@@ -195,7 +195,7 @@ export class Ledger {
     return undefined;
   }
 
-  /** Ends a grant that the node has revoked. The revocation may arrive before the grant's deliveries. */
+  /** Ends a lease that the node has revoked. The revocation may arrive before the lease's packets. */
   revoke({ repo, token }: LeaseRef, error: WaystationError): void {
     const lane = this.lanes.get(repo);
     if (lane !== undefined && token >= lane.token) this.lose(lane, LeaseLost.from(error));
@@ -237,7 +237,7 @@ export class Ledger {
     lane.call?.abort(reason);
   }
 
-  /** Forgets a grant, because the node is taking its packets back. */
+  /** Forgets a lease, because the node is taking its packets back. */
   giveBack(lane: Lane): void {
     this.endGrant(lane);
     this.dropIfUnused(lane);
@@ -257,7 +257,7 @@ export class Ledger {
 
   dropIfUnused(lane: Lane): void {
     if (lane.queue.length > 0 || lane.call !== undefined || lane.settlements.length > 0) return;
-    // Keep the lane while a renewal is unanswered. Otherwise the answer could be applied to a new lane of the same grant.
+    // Wait for pending renewals. If more packets of this lease recreated the state, an old answer would confirm a newer renewal.
     if (lane.renewalsSent.length > 0) return;
     if (this.lanes.get(lane.repo) === lane) this.lanes.delete(lane.repo);
   }
@@ -274,7 +274,7 @@ export class Ledger {
   }
 }
 
-/** Turns a settlement into a failure if the node permanently refuses its next packets, so that a later dead letter shows the cause. */
+/** If the node permanently refuses a settlement's follow-up packets, fails the attempt, so that a later dead letter shows why. */
 function failIfNextRefused(settlement: Settlement, error: WaystationError): boolean {
   if (settlement.next === undefined) return false;
   if (error.code !== "INVALID_ARGUMENT" && error.code !== "PERMISSION_DENIED") return false;

@@ -55,10 +55,9 @@ export interface WorkResponse {
   returned: number;
 }
 
-/** An encoded WorkRequest with only the field `pulse` set. */
+/** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export const PULSE = new Uint8Array([0x40, 1]);
 
-/** Builds one WorkRequest after another. */
 export class WorkRequestWriter {
   private writer = new Writer(4096);
 

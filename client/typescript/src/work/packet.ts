@@ -1,4 +1,3 @@
-// The types that handlers use.
 import type { Content, PacketOptions, Priority } from "../wire/packet.js";
 
 /** The plain fields of a delivered packet. */
@@ -26,11 +25,11 @@ export interface PacketData {
   readonly createdAt: Date | undefined;
   /** When the cluster accepted the packet. */
   readonly acceptedAt: Date;
-  /** The cost that the sender expected. */
+  /** The sender's estimate of the packet's cost, which counts against the group's budget. */
   readonly cost: number;
-  /** The number of `next` calls in the chain that led to this packet. */
+  /** 0 for a packet from a sender. For a packet that a handler published with `next`, its parent's depth plus 1. */
   readonly depth: number;
-  /** How many packets this packet replaces. `supersededMetadata` is the metadata of the oldest replaced packet. */
+  /** How many earlier waiting packets were skipped because this one superseded them, and the metadata of the oldest. */
   readonly superseded: number;
   readonly supersededMetadata: Readonly<Record<string, string>>;
   /** If the packet was redriven, this is the sequence of its dead letter. Otherwise it is 0. */
@@ -52,7 +51,7 @@ export interface Output {
 export interface Packet extends PacketData {
   /** The content as UTF-8. */
   readonly text: string;
-  /** Aborts with a `LeaseLost`, `TimeLimitExceeded` or `DrainTimedOut`. The start of a drain does not abort it. */
+  /** Aborts when the lease is lost, the time limit is reached, or a stopping worker can wait no longer. It stays active during a drain. */
   readonly signal: AbortSignal;
   readonly output: Output;
   /** Reports the attempt's actual cost to the group's budget. The cost applies even if the handler fails. */
@@ -78,14 +77,14 @@ export type AcrossHandler = (packets: Packet[]) => unknown;
 
 // The hooks for "waystation/pool". They are global symbols, because a bundled program and the pool may load separate copies of this package.
 
-/** The key of an optional method of a handler. The worker calls that method before the warm-up. */
+/** Names a handler's optional method that starts its threads or processes. The worker calls it before the user's warm-up. */
 export const OPEN = Symbol.for("waystation.handler.open");
 
 export interface Openable {
   [OPEN]?: (concurrency: number) => { ready: Promise<void>; close: () => Promise<void> };
 }
 
-/** The key of an optional method of a packet. That method restarts the time limit after a given delay. */
+/** Names a packet's optional method that restarts the handler's time limit after a given delay. */
 export const RESTART_LIMIT = Symbol.for("waystation.packet.restartLimit");
 
 export interface Limited {

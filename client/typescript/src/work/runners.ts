@@ -4,7 +4,6 @@ import type { Runner } from "./dispatcher.js";
 import { isDead } from "./outcomes.js";
 import type { BatchHandler, Handler } from "./packet.js";
 
-/** Runs the handler of `work`. */
 export function singleRunner(handler: Handler): Runner {
   return (call) => {
     const [packet] = call.packets;
@@ -34,7 +33,7 @@ export function batchRunner(handler: BatchHandler): Runner {
   };
 }
 
-/** Returns the packets that precede the first damaged packet. The damaged packet fails once it is the first packet of a call. */
+/** Returns the packets before the first one whose content is damaged. Throws if the call's very first packet is damaged. */
 async function intactPackets(call: Call): Promise<Delivery[]> {
   const intact = [];
   for (const packet of call.packets) {

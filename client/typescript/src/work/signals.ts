@@ -29,7 +29,7 @@ export function onStopSignal(drain: () => void, hurry: () => void, flush: () => 
     if (performance.now() - firstAt < SAME_SIGNAL_MS) drain();
     else hurry();
   };
-  // `notify` counts the program's listeners, so it must run first, before listeners added with `once` are removed.
+  // Prepend, because `notify` counts the program's own listeners, and one added with `once` is removed as soon as it runs.
   if (subscribers.size === 0) for (const name of SIGNALS) host?.prependListener?.(name, notify);
   subscribers.add(subscriber);
   return () => {
@@ -41,7 +41,7 @@ export function onStopSignal(drain: () => void, hurry: () => void, flush: () => 
   };
 }
 
-/** Raises the signal again if the program is a server, which would otherwise keep running. Other programs are left to finish their cleanup. */
+/** Raises the stop signal again if the program listens on a port, because a server would otherwise outlive its stopped worker. */
 function repeatForServer(signal: NodeJS.Signals, flush: () => Promise<void>): void {
   const repeat = (): void => {
     if (host?.getActiveResourcesInfo?.().includes("TCPServerWrap")) host.kill?.(host.pid!, signal);

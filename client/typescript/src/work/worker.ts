@@ -31,10 +31,10 @@ const OUTCOME_NAMES = { [Outcome.Done]: "done", [Outcome.Retry]: "retry", [Outco
 const afterIO = (globalThis as { setImmediate?: (task: () => void) => unknown }).setImmediate ?? ((task: () => void) => setTimeout(task, 0));
 
 /**
- * One call of `work`. `run` opens one stream after another. Responses go into the ledger, and the
- * dispatcher starts handlers and records their settlements there. Every event ends with `wake`, which
- * schedules one `turn` after the pending IO. A turn sends all pending messages in one request, unless a request is
- * in flight; so requests grow with the load. No packet has a timer: one tick checks all deadlines.
+ * One call of `work`. `run` opens one stream after another. The ledger records the leases and packets that arrive. The
+ * dispatcher starts handlers, and adds their settlements to the ledger. Every event ends with `wake`, which schedules
+ * one `turn` after the pending IO. A turn sends all pending messages in one request, unless a request is in flight; so
+ * requests grow with the load. No packet has a timer: one tick checks all deadlines.
  *
  * Timeouts for the node are counted in ticks, not read from the clock. After a handler has
  * blocked the event loop, timers fire before the socket is read. By the clock, a healthy node would then seem silent.
@@ -144,7 +144,7 @@ export class Worker implements DispatcherHost {
       const shouldLeave = (): boolean => node.shouldLeave && connection.address !== address;
       await this.until(() => stream.failure !== undefined || this.outOfTime || (this.drainSent && stream.idle && isDrained()) || shouldLeave());
       if (stream.failure !== undefined) throw stream.failure;
-      // Keep the leases for the next stream if this stream is not fully drained, as when the worker changes nodes or the breaker's pause ends.
+      // The stream is left before all work is settled, such as to change nodes. Keep the leases for the next stream.
       if (!this.drainSent || !this.allSettled || !stream.idle) return;
       for (const lane of this.ledger.lanes.values()) this.ledger.giveBack(lane);
       stream.halfClose();

@@ -22,7 +22,7 @@ test("all spellings of a name share one order", LIMIT, async () => {
   const relay = team().client();
   await Promise.all(numbers(20).map((text, i) => relay.publish(i % 2 ? "caf\u00e9" : "cafe\u0301", text)));
   assert.deepEqual(await stored(relay, "caf\u00e9"), numbers(20));
-  // A higher epoch would mean that the node has refused positions.
+  // If the two spellings were numbered separately, the node would refuse packets, and the client would restart in a higher epoch.
   assert.equal((await relay.admin.lookupPacket("caf\u00e9", 20)).position?.epoch, 1);
 });
 
@@ -173,7 +173,7 @@ test("a producer's name fences its earlier process", LIMIT, async () => {
   const [old, next] = [team().client({ producer: "importer" }), team().client({ producer: "importer" })];
   await old.publish("fenced", "old");
   await next.publish("fenced", "new");
-  // If a leader changes meanwhile, the client cannot know whether this packet was stored.
+  // The old client is refused. If a leader change made it resend the packet, it reports an unknown outcome instead.
   await assert.rejects(old.publish("fenced", "late"), (error) => error instanceof FencedError || /before its producer was fenced/.test(String(error)));
   await assert.rejects(old.publish("fenced", "later"), FencedError);
   await next.publish("fenced", "newer");

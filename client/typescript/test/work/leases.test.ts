@@ -149,7 +149,7 @@ describe("a worker's leases", () => {
       await g.team.kill();
       reason = await aborted(packet.signal);
       await g.team.start();
-      // The new leader redelivers the lease, so the same grant runs twice.
+      // Wait until the worker has reconnected. The node then delivers the packet again, under the same lease.
       await eventually(async () => (await g.counts()).workers === 1);
       await sleep(100);
       throw reason;

@@ -97,7 +97,7 @@ export function groups(options?: TeamOptions): (settings?: object) => Promise<Gr
 /** Truncated gzip content. The node accepts it, because it checks only the first bytes. */
 export const BROKEN_GZIP = { content: gzipSync("some text").subarray(0, 20).toString("base64"), content_encoding: "gzip" };
 
-/** The limit of one test. On a `describe`, it would limit the sum of its tests. */
+/** The timeout for each test. Do not pass it to `describe`, where it would limit the total time of all its tests. */
 export const LIMIT = { timeout: 240_000 };
 
 export const LONG = process.env.WAYSTATION_LONG_TESTS === "1";

@@ -11,7 +11,6 @@ import { type Command, packError, type Report, type SentValue, unpackError } fro
 /** How long a handler may take to return after its lease is lost. */
 const GRACE_MS = 5000;
 
-/** A thread or a process. */
 export interface Child {
   kind: string;
   /** Emits "message", "error" and "exit". */
