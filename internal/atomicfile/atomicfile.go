@@ -69,7 +69,7 @@ func Stage(content Content, o Options) error {
 	return nil
 }
 
-// Replace is like Write, but also works on file systems that cannot sync a folder. It ignores the umask.
+// Replace creates or replaces a file atomically, with exactly the given mode. It succeeds even if the file system cannot sync a folder.
 func Replace(path string, content io.Reader, mode os.FileMode) error {
 	err := Write(path, func(f *os.File) error { _, err := io.Copy(f, content); return err }, Options{Mode: mode, IgnoreUmask: true, NoDirSync: true})
 	_ = SyncDir(filepath.Dir(path)) // some file systems cannot sync a folder

@@ -13,13 +13,13 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	return SleepOrWake(ctx, d, nil)
 }
 
-// Wait is like Sleep, but returns ctx's error.
+// Wait sleeps for the given duration or until ctx ends, and returns ctx's error.
 func Wait(ctx context.Context, d time.Duration) error {
 	Sleep(ctx, d)
 	return ctx.Err()
 }
 
-// SleepOrWake is like Sleep, but also returns true as soon as the wake channel delivers a value. The channel may be nil.
+// SleepOrWake sleeps for the given duration, or until the wake channel (which may be nil) delivers. It returns false if ctx ends first.
 func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -32,12 +32,12 @@ func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) boo
 	return true
 }
 
-// Next is like SleepOrWake, but sleeps until the next tick of a loop with the given period: see Until.
+// Next sleeps until the clock reaches a multiple of the period, or until the wake channel delivers. It returns false if ctx ends first.
 func Next(ctx context.Context, period time.Duration, wake <-chan struct{}) bool {
 	return SleepOrWake(ctx, Until(time.Now(), period), wake)
 }
 
-// Repeat calls f immediately, and then at each tick or wake signal, until ctx ends.
+// Repeat calls f at once, then once per period and whenever the wake channel delivers a value, until ctx ends.
 func Repeat(ctx context.Context, period time.Duration, wake <-chan struct{}, f func()) {
 	for f(); Next(ctx, period, wake); {
 		f()

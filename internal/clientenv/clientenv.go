@@ -32,16 +32,16 @@ func Python(ctx context.Context) (*Env, error) {
 	return pythonEnv(ctx, "client/python", "waystation.celery, celery.bin.celery", inputs, []string{"-r", "requirements-dev.txt", "-e", "."})
 }
 
-// PythonMCP is like [Python], but for the official SDK of the Model Context Protocol, which only tests use.
-// Install puts the SDK's earlier version into the folder .venv/earlier.
+// PythonMCP finds Python 3.11 or later, for tests that use the official SDK of the Model Context Protocol. Install
+// installs two versions of the SDK: the current version into .venv, and an earlier version into .venv/earlier.
 func PythonMCP(ctx context.Context) (*Env, error) {
 	return pythonEnv(ctx, "systemtest/clients/mcp/python", "mcp", []string{"requirements*.txt"},
 		[]string{"--no-deps", "-r", "requirements.txt"},
 		[]string{"--no-deps", "-r", "requirements-earlier.txt", "--target", ".venv/earlier"})
 }
 
-// pythonEnv describes a virtual environment. Each variadic argument lists the arguments of one `pip install`.
-// Only the given modules and their imports are compiled in advance, because most installed files are never used.
+// pythonEnv describes a virtual environment. Each variadic argument lists the arguments of one `pip install`. To save
+// time, only the given modules and their imports are compiled to bytecode; most installed files are never imported.
 func pythonEnv(ctx context.Context, folder, modules string, inputs []string, installs ...[]string) (*Env, error) {
 	env, err := newEnv(folder)
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package clientenv
 
-// lock does nothing on this system, so only one process may install at a time.
+// lock is not implemented on this system. The user must not run two installations at the same time.
 func lock(string) (unlock func(), err error) { return func() {}, nil }

@@ -49,7 +49,8 @@ func KeyFile(path string) (func() string, error) {
 	return reread(rereadInterval, func() (string, error) { return apikey.ReadFile(path) }, path)
 }
 
-// LoadTLS is like Config.LoadTLS, but returns a tls.Config, whose CAs are never reloaded.
+// LoadTLS builds a client's TLS configuration from PEM files: the CAs to trust (empty for the system's CAs), and
+// an optional client certificate and key. The CAs are read only once.
 func LoadTLS(ca, cert, key string) (*tls.Config, error) {
 	var c Config
 	err := c.LoadTLS(ca, cert, key)

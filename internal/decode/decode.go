@@ -92,7 +92,7 @@ func (d *Decoder) Uvarint() uint64 {
 	return v
 }
 
-// UvarintUpTo is like Uvarint, but fails if the value exceeds the limit.
+// UvarintUpTo reads an unsigned varint, and fails if the value exceeds the limit.
 func (d *Decoder) UvarintUpTo(limit uint64) uint64 {
 	v := d.Uvarint()
 	if v > limit {

@@ -17,8 +17,8 @@ const (
 // Far reports whether a round trip is so long that the node must be outside the local network.
 func Far(roundTrip time.Duration) bool { return roundTrip >= farFrom }
 
-// Allow extends a time limit that was chosen for a local network. If the node is far (see Far), Allow adds four round
-// trips, but at most 2 s. Otherwise it adds nothing. Pass 0 if the round trip is unknown.
+// Allow extends a time limit that was chosen for a local network. If the round trip shows that the node is
+// outside the local network, Allow adds four round trips, but at most 2 s. Pass 0 if the round trip is unknown.
 func Allow(local, roundTrip time.Duration) time.Duration {
 	if !Far(roundTrip) {
 		return local

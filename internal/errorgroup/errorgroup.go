@@ -1,4 +1,4 @@
-// Package errorgroup decides which errors of dead letters belong together, and adds up their counts.
+// Package errorgroup groups and counts dead letters whose error texts differ only in numbers and ids.
 package errorgroup
 
 import (
@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxPatternBytes is well below the size limit of a stored error, so that a pattern ends before the place where
-	// a long error was cut. That place varies with the lengths of the numbers in the error.
+	// maxPatternBytes limits a pattern. Long errors are stored truncated, at a word that depends on the lengths of the
+	// numbers in them. A pattern must end well before that point, or errors of the same kind would get different patterns.
 	maxPatternBytes = 240
 	// A word that has only the letters a to f counts as an id, such as a commit hash, if it is at least minHexIDBytes long.
 	minHexIDBytes = 7
@@ -26,8 +26,8 @@ const (
 	maxListedGroups  = 100
 )
 
-// Pattern replaces each number and id in an error with #. Hyphens, underscores and dots do not end a word, so that a UUID,
-// an address or a version is one word. Nodes must agree on this rule, because clients pass the ids of groups between them.
+// Pattern replaces each number and id in an error with #. Hyphens, underscores and dots do not end a word, so a UUID or a version
+// becomes one #. All nodes must use the same rule: a client may get the hash of a pattern from one node and send it to another.
 func Pattern(text string) string {
 	out := make([]byte, 0, len(text))
 	for i := 0; i < len(text); {

@@ -42,7 +42,7 @@ func (q *Queue[T]) Push(v T) {
 	q.items = append(q.items, v)
 }
 
-// PushFront adds v as the oldest item. Unless it follows a Pop, it may have to move all items.
+// PushFront adds v as the oldest item. It is cheap directly after a Pop, and otherwise may have to move all items.
 func (q *Queue[T]) PushFront(v T) {
 	if q.head == 0 {
 		q.items = slices.Insert(q.items, 0, v)

@@ -36,6 +36,6 @@ const (
 	SeekNotHeld Bug = "seek-not-held"
 	// CancelKeepsLease removes a leased packet without revoking the lease.
 	CancelKeepsLease Bug = "cancel-keeps-lease"
-	// MarkLeavesLane keeps a lane leased or blocked after a seek or purge, until the walk reaches that lane.
+	// MarkLeavesLane is a bug in which a seek or purge ends a repository's lease or blocked state only later, in the background.
 	MarkLeavesLane Bug = "mark-leaves-lane"
 )

@@ -13,7 +13,7 @@ func (d *Durations) Counts() (c Counts) {
 	return c
 }
 
-// Counts returns each consumer group's buckets. The metric must have no labels except the namespace and the group.
+// Counts returns the buckets by consumer group. Use it only for a metric whose sole labels are the namespace and the group.
 func (v *DurationsVec) Counts() map[string]Counts {
 	byGroup := map[string]Counts{}
 	for key, d := range v.all() {

@@ -53,7 +53,7 @@ func (s *Set) GaugeFunc(name, help string, read func() float64, labels ...string
 	Add(s, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: fromPairs(labels)}, read))
 }
 
-// CounterFunc is like GaugeFunc, but adds a counter.
+// CounterFunc adds a counter that gets its value from the callback at each scrape. The labels are alternating names and values.
 func (s *Set) CounterFunc(name, help string, read func() float64, labels ...string) {
 	Add(s, prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help, ConstLabels: fromPairs(labels)}, read))
 }
@@ -68,7 +68,8 @@ func fromPairs(pairs []string) prometheus.Labels {
 
 // Register registers all metrics of the set. If it returns an error, no metric stays registered.
 func (s *Set) Register(reg prometheus.Registerer) error {
-	// Never unregister a refused metric: the registry matches by name, and would remove another component's metric.
+	// Remove only the metrics that this call has registered. A rejected duplicate has the name of another
+	// component's metric, and unregistering the duplicate would remove that metric.
 	remove := func(registered []prometheus.Collector) {
 		for _, c := range registered {
 			reg.Unregister(c)

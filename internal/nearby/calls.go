@@ -10,12 +10,12 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// errSilent begins with the same text as gRPC's connection errors, because callers must treat it as a connection error.
+// errSilent ends calls to a node that has stopped answering. Its text begins like gRPC's connection errors, so that callers treat it as one.
 var errSilent = status.Error(codes.Unavailable, "connection error: the node has stopped answering, while other nodes answer")
 
-// DialOptions calls Add, and returns gRPC options for connecting to addr. With these options, calls fail with
-// codes.Unavailable while the node is silent. Such a failed call may still have taken effect. The options must precede
-// other interceptors that make calls.
+// DialOptions starts watching addr, and returns gRPC options for connecting to it. With these options, calls
+// fail with codes.Unavailable while the node does not answer and other nodes do. Such a failed call may still
+// have taken effect. The options must precede other interceptors that make calls.
 func (m *Monitor) DialOptions(addr string) []grpc.DialOption {
 	m.Add(addr)
 	m.mu.Lock()
@@ -27,7 +27,7 @@ func (m *Monitor) DialOptions(addr string) []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(n.interceptCall), grpc.WithChainStreamInterceptor(n.interceptStream)}
 }
 
-// beginCall returns a context that is cancelled when the node falls silent. The returned function also cancels it, and is idempotent.
+// beginCall returns a context that is cancelled if the node stops answering. The returned function also cancels it, and is idempotent.
 func (n *node) beginCall(ctx context.Context) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	n.sent.Store(true)

@@ -61,8 +61,8 @@ func New(given []string, dial func(addr string) []grpc.DialOption) *Monitor {
 	return m
 }
 
-// Add adds an address that a node has advertised. The address is picked only if no trusted node is healthy,
-// because in the client's network it may belong to another cluster.
+// Add adds an address that a node has advertised. In the client's network, that address may lead to another
+// cluster. It is therefore picked only if no address that was passed to Trust is healthy.
 func (m *Monitor) Add(addr string) { m.add(addr, false) }
 
 // Trust adds an address that is known to belong to the cluster.
@@ -105,7 +105,7 @@ func (m *Monitor) startIfNeeded() {
 	}
 }
 
-// Await calls Start, and blocks until Pick has enough measurements for the given address, or ctx ends.
+// Await starts probing, and blocks until the given address has been measured or is clearly slower than another node, or ctx ends.
 func (m *Monitor) Await(ctx context.Context, usual string) {
 	m.Start()
 	for ctx.Err() == nil && m.ctx.Err() == nil {
@@ -122,7 +122,7 @@ func (m *Monitor) Await(ctx context.Context, usual string) {
 	}
 }
 
-// pendingMeasurement returns how long Await should wait for the next probe result. A duration of 0 or less means that Await need not wait.
+// pendingMeasurement returns a channel that signals the next probe result, and how long to wait for it. 0 or less means not to wait.
 func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -138,8 +138,8 @@ func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wai
 	return m.changed, time.Until(m.firstAnswer.Add(Grace))
 }
 
-// Pick returns the given address if its node is healthy and near, and otherwise the address of another healthy, near node. Callers
-// that pass different addresses are spread over the near nodes. If no node is healthy, Pick returns the next node that answers.
+// Pick returns the given address if its node is healthy and near, and otherwise the address of another healthy, near node.
+// Different arguments are spread over the near nodes. If no node is healthy, Pick returns a node that at least answers probes.
 func (m *Monitor) Pick(usual string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -180,8 +180,8 @@ func (m *Monitor) near(now time.Time) (near []*node, limit time.Duration) {
 
 func nearLimit(shortest time.Duration) time.Duration { return shortest*3/2 + margin }
 
-// ShouldLeave reports whether a long-lived stream to addr should move to the node that Pick returns. That requires a
-// healthy, trusted node. In addition, the node at addr must be clearly farther away, or have reported that it is not ready.
+// ShouldLeave reports whether a long-lived stream to addr should move to another node. It is true if the node at addr
+// is not ready or is clearly farther away than the nearest node, and a healthy node is known to belong to the cluster.
 func (m *Monitor) ShouldLeave(addr string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -190,7 +190,7 @@ func (m *Monitor) ShouldLeave(addr string) bool {
 	return n != nil && len(near) > 0 && near[0].trusted && (n.state == unready || n.samples >= certainSamples && n.roundTrip > limit)
 }
 
-// Candidates returns the addresses of untrusted nodes that are clearly nearer than every node that Pick could return.
+// Candidates returns the healthy addresses that are not yet known to belong to the cluster, but are clearly nearer than those in use.
 func (m *Monitor) Candidates() (addrs []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -227,8 +227,8 @@ func (m *Monitor) RoundTrip(addr string) time.Duration {
 	return 0
 }
 
-// Silences counts how often the node at addr has fallen silent. A connection opened before the latest silence
-// should be replaced, because a router may have forgotten it, and TCP retransmits only after a long back-off.
+// Silences counts how often the node at addr has stopped answering. When the count rises, replace older
+// connections to the node: a router may have dropped their state, and TCP retransmits only after a long back-off.
 func (m *Monitor) Silences(addr string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// tick is the unit in which a node's silence is counted. Counting ticks instead of reading the clock keeps a
-	// pause of this process from looking like a silent node.
+	// tick is the interval of the monitor's loop. The wait for a node's answer is counted in ticks instead of clock
+	// time. Otherwise a pause of this process would look as if the node had stopped answering.
 	tick = 200 * time.Millisecond
 	// checkInterval is the longest time between two probes of a node in use.
 	checkInterval = 2 * time.Second
@@ -57,7 +57,7 @@ type node struct {
 	waitingSince time.Time
 }
 
-// life is a period that ends when the node falls silent. Its end cancels the node's calls.
+// life holds a context that is cancelled when the node stops answering. Cancelling it aborts all open calls to the node.
 type life struct {
 	ctx context.Context
 	end context.CancelFunc
@@ -90,8 +90,8 @@ func (n *node) expectedRoundTrip() time.Duration {
 // overdue reports whether the node's answer is so late that the other nodes should be probed too.
 func (n *node) overdue() bool { return n.waited >= 2*tick+2*n.expectedRoundTrip() }
 
-// outOfPatience reports whether a probe has been unanswered long enough for the node to count as silent. The limit
-// allows TCP to send the probe three times.
+// outOfPatience reports whether a probe has been unanswered for so long that the node may be unreachable. The
+// limit allows TCP to send the probe three times.
 func (n *node) outOfPatience() bool { return n.waited >= 900*time.Millisecond+4*n.expectedRoundTrip() }
 
 // onTick records the activity of the node's calls, and reports whether the node should be probed now. A node whose
@@ -117,7 +117,6 @@ func (n *node) onTick(now time.Time, limit time.Duration) (due bool) {
 	return n.samples < firstSamples || n.samples < certainSamples && n.roundTrip > limit
 }
 
-// record updates the node's state from the result of a probe.
 func (n *node) record(r probeResult, now time.Time) {
 	if n.failures++; r.state == serving {
 		n.failures = 0

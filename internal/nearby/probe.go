@@ -19,7 +19,6 @@ const (
 	idleTimeout = 10 * time.Second
 )
 
-// run is the monitor's goroutine.
 func (m *Monitor) run() {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -50,9 +49,9 @@ func (m *Monitor) onTick() {
 	}
 }
 
-// findWitness declares n silent if another node has answered while n has not. An answer counts only if its probe began
-// after the probe of n, because congestion on the client's own link delays all probes equally. findWitness also probes
-// the other nodes, so that the client knows a working node in time, even if n's neighbours have failed too.
+// findWitness aborts the calls to n if n has stopped answering while another node still answers. The other node's answer
+// counts only if its probe began after the probe of n, because congestion on the client's own link delays all probes equally.
+// Until then, findWitness probes all other nodes at once, so that it quickly finds a working node even if several have failed.
 func (m *Monitor) findWitness(n *node, now time.Time) {
 	answered := func(o *node) bool { return o.answeredAt.After(n.waitingSince) && !o.overdue() }
 	if n.outOfPatience() && slices.ContainsFunc(m.nodes, answered) {
@@ -81,7 +80,6 @@ func (m *Monitor) startProbe(n *node, now time.Time) {
 	n.wakeup <- struct{}{} // never blocks, because the channel is empty between probes
 }
 
-// probeLoop is the goroutine that probes n.
 func (m *Monitor) probeLoop(n *node) {
 	p := &prober{addr: n.addr, dial: m.dial}
 	defer p.close()

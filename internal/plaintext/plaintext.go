@@ -27,7 +27,7 @@ func UTF8(text []byte) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-// Joined is like UTF8, but for concatenated files: it also removes the byte order mark of each part.
+// Joined converts concatenated text files to UTF-8, and removes the byte order mark at the start of each file.
 func Joined(text []byte) []byte {
 	return bytes.ReplaceAll(UTF8(text), []byte("\n\ufeff"), []byte("\n"))
 }

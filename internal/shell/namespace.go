@@ -36,7 +36,7 @@ func InNamespace(command, flag string) string {
 	return command + flag
 }
 
-// HintsInNamespace applies InNamespace to each backquoted command in a text. It skips commands that do not use a namespace.
+// HintsInNamespace adds the flag " --namespace NAME" to each backquoted command in a text, unless the command takes no namespace.
 func HintsInNamespace(text, flag string) string {
 	if flag == "" || !strings.Contains(text, "`") {
 		return text

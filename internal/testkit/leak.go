@@ -16,7 +16,7 @@ const exitTimeout = 30 * time.Second
 // Main runs the tests, fails if they leak goroutines, and exits. A TestMain needs nothing else.
 func Main(m *testing.M) { os.Exit(RunTests(m)) }
 
-// RunTests is like Main, but returns the exit code. The cleanup functions release shared resources before the leak check.
+// RunTests runs the tests, then the cleanup functions, and then checks for leaked goroutines. It returns the exit code.
 func RunTests(m *testing.M, cleanups ...func()) int {
 	code := m.Run()
 	for _, cleanup := range cleanups {

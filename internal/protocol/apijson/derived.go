@@ -10,8 +10,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// derivation computes the value of a JSON key from the message that declares the key. The request is passed only by
-// MarshalResponse, and only for top-level keys. Otherwise it is nil.
+// derivation computes the value of a JSON key that has no protobuf field. m is the message that declares the key. The
+// request argument is nil, except for the top-level keys of a response that is written together with its request.
 type derivation func(m any, request proto.Message) any
 
 // derivationOf returns the function that computes a JSON key's value, or nil if the value is read from a field.
@@ -62,7 +62,7 @@ func echo(field string) derivation {
 	}
 }
 
-// redriven is a packet that may have been a dead letter before.
+// redriven is a message about a packet that may have been a dead letter and then been queued again.
 type redriven interface {
 	GetFirstSequence() uint64
 	GetRedriveOf() uint64
@@ -91,7 +91,7 @@ func SelectsAll(q DeadLetterFilter) bool {
 	return q.GetRepoId() == "" && q.GetSequence() == 0 && q.GetReason() == "" && q.GetSince() == nil && q.GetUntil() == nil && !HasNewConditions(q)
 }
 
-// HasNewConditions reports whether a request has conditions that older nodes ignore: see wire.NewFilterMark.
+// HasNewConditions reports whether a request filters by error group, error text or a list of dead letters. Older nodes ignore these fields.
 func HasNewConditions(q DeadLetterConditions) bool {
 	x, ok := q.(DeadLetterFilter)
 	return q.GetErrorGroup() != "" || q.GetErrorText() != "" || ok && len(x.GetLetters()) > 0

@@ -25,7 +25,7 @@ type Key struct {
 	Name string
 	// Via is the path of inlined fields from the outer message to the message that declares the key.
 	Via []protoreflect.FieldDescriptor
-	// Either Field or Extra is set. Options is nil if the field has no `json` option.
+	// Field is set if the key comes from a protobuf field, and Extra if the key is computed. Options is the field's `json` option, or nil.
 	Field   protoreflect.FieldDescriptor
 	Extra   *waystationv1.JsonKey
 	Options *waystationv1.JsonField
@@ -34,12 +34,12 @@ type Key struct {
 	// Keys lists the response keys of the field's message. It is empty if that message is written as a string.
 	Keys []*Key
 
-	// The writer reads the generated structs with package reflect, which is about twice as fast as protoreflect. The
-	// fields via, index and onlyWith hold the struct field indexes of Via, Field and JsonField.only_with (0 if absent).
+	// These are indexes of fields in the generated Go structs, for package reflect, which is about twice as fast as protoreflect. via leads
+	// through the inlined messages, and index selects the key's field. Unless onlyWith is 0, the key is hidden while that field is empty.
 	via             []int
 	index, onlyWith int
 	derive          derivation // if not nil, computes the value instead of reading a field
-	// The key is shown only if the first needsSet fields of Via are set.
+	// The key is shown only if the first needsSet inlined messages on the path to its field are present.
 	needsSet int
 	// otherwise points to a later key with the same name. That key is the fallback if this key is not shown.
 	otherwise *Key
@@ -126,7 +126,7 @@ func listKeys(m protoreflect.MessageDescriptor, inRequest bool) []*Key {
 	return withoutRepeats(keys, echoes)
 }
 
-// place appends the keys whose `after` option names the given key. It then does the same, recursively, for each appended key.
+// place appends the keys that are declared to follow the named key. Each appended key is in turn followed by its own followers.
 func place(keys []*Key, declared []placedKeys, after string) []*Key {
 	for _, d := range declared {
 		for i := 0; d.after == after && i < len(d.keys); i++ {
@@ -136,8 +136,8 @@ func place(keys []*Key, declared []placedKeys, after string) []*Key {
 	return keys
 }
 
-// withoutRepeats merges both lists, and puts the keys that are copied from the request first. If two keys have the same
-// name, the second becomes the fallback of the first. The fallback is used when the first key's inlined message is absent.
+// withoutRepeats merges a message's own keys with the keys that are copied from the request, which go first. If two keys
+// have the same name, only the first is listed. The second is written in its place when the first key is not shown.
 func withoutRepeats(keys, echoes []*Key) (out []*Key) {
 	for i, k := range slices.Concat(keys, echoes) {
 		switch at := slices.IndexFunc(out, func(first *Key) bool { return first.Name == k.Name }); {

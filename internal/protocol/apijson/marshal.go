@@ -29,8 +29,8 @@ import (
 // written as an empty message. The result can be embedded in a value for encoding/json.
 func Marshal(m proto.Message) json.RawMessage { return Options{}.Append(nil, m) }
 
-// MarshalResponse is like Marshal, but also writes the keys that a response copies from its request. Only the
-// responses of cancel, erase, purge, seek, redrive, discard, lookup and the deletions have such keys.
+// MarshalResponse returns a response as one line of JSON, including the keys that it copies from its request.
+// Only the responses of cancel, erase, purge, seek, redrive, discard, lookup and the deletions have such keys.
 func MarshalResponse(request, response proto.Message) json.RawMessage {
 	return Options{Request: request}.Append(nil, response)
 }
@@ -45,7 +45,7 @@ type Options struct {
 	Error *waystationv1.Error
 }
 
-// Append appends the JSON form of m to b. If m is nil, the object has only the error.
+// Append appends the JSON form of m to b. If m is nil, the object has only the key "error", from o.Error.
 func (o Options) Append(b []byte, m proto.Message) []byte {
 	b = append(b, '{')
 	if m != nil {
@@ -57,7 +57,6 @@ func (o Options) Append(b []byte, m proto.Message) []byte {
 	return append(b, '}')
 }
 
-// appendKeys appends the keys of the message that m points to.
 func (o *Options) appendKeys(b []byte, m reflect.Value, keys []*Key) []byte {
 	for _, k := range keys {
 		for done := slices.Contains(o.Without, k.Name); !done && k != nil; k = k.otherwise {
@@ -132,7 +131,6 @@ func appendComma(b []byte) []byte {
 	return append(b, ',')
 }
 
-// appendValue appends the key's value, or one of its elements.
 func (k *Key) appendValue(b []byte, v reflect.Value) []byte {
 	switch v.Kind() {
 	case reflect.String:
@@ -173,7 +171,6 @@ func (k *Key) appendSlice(b []byte, v reflect.Value) []byte {
 	return append(b, ']')
 }
 
-// appendMap appends a map with string keys, sorted by key.
 func (k *Key) appendMap(b []byte, v reflect.Value) []byte {
 	names := v.MapKeys()
 	slices.SortFunc(names, func(x, y reflect.Value) int { return strings.Compare(x.String(), y.String()) })
@@ -184,7 +181,6 @@ func (k *Key) appendMap(b []byte, v reflect.Value) []byte {
 	return append(b, '}')
 }
 
-// appendPointer appends a message or an optional value.
 func (k *Key) appendPointer(b []byte, v reflect.Value) []byte {
 	switch x := v.Interface().(type) {
 	case *timestamppb.Timestamp:

@@ -96,7 +96,7 @@ func ParsePerSecond(text string) (float64, error) {
 	return rate, nil
 }
 
-// ParseWholePerSecond is like ParsePerSecond, but returns a whole number. Use it for limits that cannot store a fraction.
+// ParseWholePerSecond converts a rate such as 600/min to a whole number per second, for limits that cannot store a fraction.
 func ParseWholePerSecond(text string) (uint64, error) {
 	if n, err := ParseCount(text); err == nil {
 		return n, nil

@@ -25,12 +25,12 @@ type Call struct {
 	Routes []*Route
 }
 
-// Is reports whether the call has a trait.
+// Is reports whether waystation.proto lists the given trait in the call's `call` option.
 func (c *Call) Is(trait waystationv1.CallSpec_Trait) bool {
 	return slices.Contains(c.GetTraits(), trait)
 }
 
-// AuditOutcome returns the part of a response that the audit records.
+// AuditOutcome returns a copy of a response with only the fields that are written to the audit log.
 func (c *Call) AuditOutcome(response proto.Message) proto.Message {
 	all := response.ProtoReflect()
 	part := all.New()

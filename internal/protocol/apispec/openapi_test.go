@@ -51,7 +51,6 @@ func encode(v any) []byte {
 
 const schemaPrefix = "#/components/schemas/"
 
-// openAPI is the description of the HTTP interface.
 type openAPI struct {
 	operations []operation
 	schemas    object // the named schemas, in the order of their first use
@@ -233,7 +232,7 @@ func (a *openAPI) requestBody(r *Route) any {
 
 const protobufType, rawType = "application/x-protobuf", "application/octet-stream"
 
-// rawBytes describes a body that is not JSON. OpenAPI 3.1 needs no schema for it, but code generators need a schema.
+// rawBytes describes a binary body. OpenAPI 3.1 allows such a body to have no schema, but code generators require one.
 var rawBytes = object{"schema", stringSchema.with("format", "binary")}
 
 // orProtobuf adds the protobuf content type to the description of a JSON body, if the route supports both.

@@ -11,7 +11,6 @@ import (
 
 const generatedNote = "<!-- Generated from waystation.proto by `make generate`. Do not edit. -->\n\n"
 
-// page is a Markdown page that is being written.
 type page struct{ strings.Builder }
 
 // paragraph writes a heading or a paragraph, unless it is empty.
@@ -97,7 +96,6 @@ func (p *page) operation(o operation) {
 	p.table([]string{"part", "type", "description"}, rows)
 }
 
-// contentText describes the types of a body.
 func contentText(body object) string {
 	var types []string
 	for pair := range slices.Chunk(body.inner("content"), 2) {

@@ -60,7 +60,7 @@ func pythonObject(o *adminObject) string {
 			members += "    " + pythonDoc(wrapped(f.doc, "    ")) + "\n"
 		}
 	}
-	// Python's class syntax does not allow a field named like a keyword. A field named "bytes" would hide the built-in type.
+	// Use TypedDict's call syntax if the class syntax would fail: for a field named like a keyword, or "bytes", which would hide the type.
 	if slices.ContainsFunc(o.fields, func(f adminField) bool { return pythonName(f.name) != f.name || f.name == "bytes" }) {
 		return fmt.Sprintf("\n\n%s = TypedDict(%[1]q, {\n%s})\n", o.name, pairs)
 	}

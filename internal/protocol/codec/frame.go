@@ -45,8 +45,8 @@ func (f *PublishFrame) Bytes() int {
 	return n
 }
 
-// Unpack decompresses the frame's packed packets: see wire.Limits.UnpackFrame. Call it at most once, before the frame
-// is passed on. Until then, packed packets are marked as malformed.
+// Unpack decompresses the compressed packets of the frame, within the given limits. Call it at most once, before
+// the frame is passed on. Until then, these packets are marked as malformed.
 func (f *PublishFrame) Unpack(limits *wire.Limits) {
 	h := f.buffers.Load()
 	limits.UnpackFrame(f.Packets, func(size int) []byte {

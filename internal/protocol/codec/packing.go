@@ -13,49 +13,48 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// A receiver sends this gRPC metadata to announce that it accepts packed packets (see wire.Pack). A worker sends it in
-// the request headers. A node sends it in the response headers of PublishStream. Earlier versions and generated
-// clients neither send nor read this key.
+// A receiver sends this gRPC metadata to announce that it accepts packed (compressed) packets. A worker sends it in the request
+// headers, and a node in the response headers of PublishStream. Earlier versions and generated clients neither send nor read this key.
 const acceptKey, acceptValue = "waystation-accept-packed", "s2"
 
-// AcceptPacked returns a context for opening a stream. The context tells the server that the client accepts packed deliveries.
+// AcceptPacked returns a context for opening a stream. The context tells the server that the client accepts compressed deliveries.
 func AcceptPacked(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, acceptKey, acceptValue)
 }
 
-// CallerAcceptsPacked reports, on the server, whether the client opened the stream with a context from AcceptPacked.
+// CallerAcceptsPacked reports, on the server, whether the client has announced that it accepts compressed deliveries.
 func CallerAcceptsPacked(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, acceptKey), acceptValue)
 }
 
-// AnnouncePacked tells a stream's client that the server accepts packed frames. The announcement is sent with the first response.
+// AnnouncePacked tells a stream's client that the server accepts compressed packets. The announcement is sent with the first response.
 func AnnouncePacked(ctx context.Context) {
 	_ = grpc.SetHeader(ctx, metadata.Pairs(acceptKey, acceptValue)) // if this fails, the client just sends its packets unpacked
 }
 
-// ServerAcceptsPacked reports whether the server has used AnnouncePacked. It blocks until the first response.
+// ServerAcceptsPacked reports whether the server has announced that it accepts compressed packets. It blocks until the first response.
 func ServerAcceptsPacked(stream grpc.ClientStream) bool {
 	header, err := stream.Header()
 	return err == nil && slices.Contains(header.Get(acceptKey), acceptValue)
 }
 
-// A sender cannot measure its network's speed or its CPU load. It can measure its packing time, the bytes
-// that it sends, and how long gRPC blocks on the previous frame. From these it computes a time allowance for
-// packing. When the allowance is used up, frames are sent unpacked. So a moderate load is packed completely,
-// but a high load on a fast network is not. When the network is the bottleneck, nearly all frames are packed.
+// A sender compresses (packs) frames only while it has an allowance of time for that. The allowance grows as time
+// passes, and faster while gRPC blocks on the network. It shrinks by the time spent compressing, and with each byte
+// sent. So a moderate load is always compressed, and so is nearly any load on a slow network, but a high load on a fast
+// network is not. The sender uses this rule because it cannot measure the network's speed or the CPU load directly.
 const (
-	// The allowance grows by the elapsed time divided by allowanceDivisor.
+	// The time allowed for compressing grows by the elapsed time divided by allowanceDivisor.
 	allowanceDivisor = 4
 	// allowancePerWait is how much the allowance grows for each unit of time that the sender waits for the network.
 	allowancePerWait = 2
-	// allowancePerByte is subtracted from the allowance for each byte sent. So a sender that never waits for the network stops packing at 250 MB/s.
+	// allowancePerByte is subtracted for each byte sent. At 250 MB/s this cancels the steady growth, so a fast network gets no compression.
 	allowancePerByte = time.Nanosecond
 	// maxAllowance limits the allowance, both above and below zero. It is enough to pack a burst of some tens of MB.
 	maxAllowance = 100 * time.Millisecond
 )
 
-// FrameSender sends the frames of one PublishStream call, and packs their packets when that is worth the CPU
-// time. It is not safe for concurrent use.
+// FrameSender sends the frames of one PublishStream call, and compresses their packets when that is worth the
+// CPU time. It is not safe for concurrent use.
 type FrameSender struct {
 	stream    grpc.ClientStream
 	pool      *Pool
@@ -69,7 +68,7 @@ func NewFrameSender(stream grpc.ClientStream, pool *Pool) *FrameSender {
 	return &FrameSender{stream: stream, pool: pool, remote: isRemote(stream), allowance: maxAllowance, updated: time.Now()}
 }
 
-// isRemote reports whether a stream leads to an IP address of another machine.
+// isRemote reports whether a stream's peer has an IP address of another machine.
 func isRemote(stream grpc.ClientStream) bool {
 	p, ok := peer.FromContext(stream.Context())
 	if !ok || p.Addr == nil || p.LocalAddr == nil {
@@ -80,7 +79,7 @@ func isRemote(stream grpc.ClientStream) bool {
 	return err == nil && !to.Addr().IsLoopback() && to.Addr() != from.Addr()
 }
 
-// Remote reports whether the receiver is on another machine. Send never packs for a local receiver, because bandwidth is plentiful.
+// Remote reports whether the receiver is on another machine. Send never compresses for a local receiver, because bandwidth is plentiful.
 func (s *FrameSender) Remote() bool { return s.remote }
 
 // Send sends an encoded PublishStreamRequest, and blocks like SendMsg. It takes ownership of the buffer, which must be
@@ -98,7 +97,8 @@ func (s *FrameSender) Send(frame *[]byte, acceptsPacked bool) error {
 	return s.send(frame)
 }
 
-// account updates the allowance for the time since its last call. Pass a negative weight after packing, and a positive weight after waiting.
+// account updates the time allowed for compressing. The time since the last call is multiplied by the weight and added:
+// pass a negative weight if that time was spent compressing, and a positive weight if it was spent waiting for the network.
 func (s *FrameSender) account(weight int) {
 	now := time.Now()
 	passed := now.Sub(s.updated)

@@ -6,7 +6,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// If a node knows a setting of this feature level or a later level, its responses always include the setting, even if the value is 0.
+// Nodes always echo the settings that were added at this feature level or later, even if their value is 0. So if
+// an answer lacks such a setting, the node is too old to know it.
 const levelAlwaysAnswered = 11
 
 // Ignored compares the requested settings with a node's answer. It returns the first setting that the node is too old to support.

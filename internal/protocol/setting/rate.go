@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/internal/protocol/apijson"
 )
 
-// IsRate reports whether the setting is a number with a period: see apijson.SetRate.
+// IsRate reports whether the setting is a number with a period, such as 50/m.
 func (s Setting) IsRate() bool { return apijson.PeriodOf(s.Field) != nil }
 
-// IsPeriod reports whether the setting is the period of a rate in m.
+// IsPeriod reports whether the setting holds the period of another setting of m, such as the minute in a rate of 50/m.
 func (s Setting) IsPeriod(m proto.Message) bool {
 	return slices.ContainsFunc(Declared(m), func(rate Setting) bool { return apijson.PeriodOf(rate.Field) == s.Field })
 }

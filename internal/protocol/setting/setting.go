@@ -58,7 +58,7 @@ func Of(f protoreflect.FieldDescriptor) (s Setting, ok bool) {
 	return Setting{option, f, typeOf(f)}, option != nil
 }
 
-// Listed is like Declared, but returns the settings in the order in which flags and table rows are shown.
+// Listed returns the settings of m in the order in which flags and table rows are shown.
 func Listed(m proto.Message) (list []Setting) {
 	for _, s := range Declared(m) {
 		at := len(list)
@@ -195,7 +195,7 @@ func (s Setting) limit(text string) uint64 {
 	return s.amount(v)
 }
 
-// Choice returns the index of a text among the choices, or -1.
+// Choice returns the index of a text in the setting's list of allowed values, or -1. It ignores case.
 func (s Setting) Choice(text string) int {
 	return slices.IndexFunc(s.GetChoices(), func(c string) bool { return strings.EqualFold(c, text) })
 }

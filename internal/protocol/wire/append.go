@@ -20,7 +20,7 @@ func sizeUint(v uint64) int {
 	return 1 + protowire.SizeVarint(v)
 }
 
-// appendWideUint is like appendUint, but for field numbers above 15, whose key takes two bytes.
+// appendWideUint appends an unsigned integer field whose number is above 15. The tag of such a field takes two bytes.
 func appendWideUint(b []byte, key, v uint64) []byte {
 	if v == 0 {
 		return b

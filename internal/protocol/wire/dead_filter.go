@@ -1,6 +1,6 @@
 package wire
 
-// NewFilterMark must be put before the `reason` of a dead-letter request that sets `error_group`, `error_text` or `letters`.
-// This prefix makes an older node refuse the request, instead of ignoring these fields and acting on too many dead letters. A
-// newer node refuses the prefix if none of these fields is set, because an older node may have dropped them while forwarding.
+// NewFilterMark is a prefix for the `reason` of a dead-letter request that sets `error_group`, `error_text` or `letters`. An older
+// node would ignore these fields and act on too many dead letters; the prefix makes it refuse the request instead. A newer node
+// refuses a request that has the prefix but none of the fields, because an older node may have dropped the fields while forwarding.
 const NewFilterMark = "+"

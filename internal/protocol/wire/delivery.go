@@ -2,7 +2,7 @@ package wire
 
 // DeliveryView is a Delivery whose packet stays encoded.
 type DeliveryView struct {
-	// Packet is the CodePacket as it was sent. It may be packed if the receiver accepts that.
+	// Packet is the encoded CodePacket as it was sent. Its content may be compressed if the receiver has announced support for that.
 	Packet []byte
 	// Sequence, LeaseToken and Attempt are as in Delivery.
 	Sequence, LeaseToken uint64
@@ -16,9 +16,9 @@ type DeliveryView struct {
 	RedriveOf, FirstSequence uint64
 	// Suspect and Extra are as in Delivery.
 	Suspect, Extra bool
-	// Superseded is the number of packets that this packet replaces.
+	// Superseded is the number of older packets that were skipped because this packet replaces them.
 	Superseded uint64
-	// SupersededMetadata stays encoded: AppendSupersededPair builds it, and EachSupersededMetadata reads it.
+	// SupersededMetadata is the metadata of the oldest replaced packet, as encoded protobuf map entries.
 	SupersededMetadata []byte
 }
 
@@ -30,7 +30,7 @@ func AppendSupersededPair(b, k, v []byte) []byte {
 	return appendBytes(appendBytes(b, 1<<3|byte(bytes), k), 2<<3|byte(bytes), v)
 }
 
-// EachSupersededMetadata is like Packet.EachMetadata, but visits the metadata of the oldest packet that this delivery replaces.
+// EachSupersededMetadata calls visit with each metadata pair of the oldest packet that this delivery replaces, until visit returns false.
 func (d *DeliveryView) EachSupersededMetadata(visit func(k, v []byte) bool) {
 	eachPair(d.SupersededMetadata, supersededMetadataKey, visit)
 }

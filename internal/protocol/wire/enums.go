@@ -17,5 +17,5 @@ func PriorityChoices() string {
 	return strings.Join(PriorityNames()[:Priorities-1], ", ") + " or " + PriorityNames()[Priorities-1]
 }
 
-// EncodingNames is like PriorityNames, but returns the names of the content encodings.
+// EncodingNames returns the names of the content encodings, indexed by the enum's value.
 func EncodingNames() []string { return (&[Encodings]string{"identity", "gzip", "zstd"})[:] }

@@ -2,7 +2,8 @@ package wire
 
 // ErrorView is an Error: the refusal of a packet, settlement or renewal.
 type ErrorView struct {
-	// Code, Field, Message, RetryAfterMs, Leader and LeaderHTTP are as in Error. Expected is expected_sequence.
+	// Field names the invalid part of the request. Expected is the producer sequence that the node expected, if Code
+	// is GAP. Leader and LeaderHTTP are the gRPC and HTTP addresses of the partition's leader, if known.
 	Code, Field, Message string
 	RetryAfterMs         int64
 	Expected             uint64

@@ -110,7 +110,7 @@ func checkResult(t *testing.T, index uint64, got *wire.ResultView, want *waystat
 	}
 }
 
-// FuzzViews parses deliveries, which nodes exchange.
+// FuzzViews checks that any delivery that parses keeps its packet, sequence and lease token when it is encoded and parsed again.
 func FuzzViews(f *testing.F) {
 	f.Add(wire.AppendDelivery(nil, &wire.DeliveryView{Packet: fullPacket(), Sequence: 7, LeaseToken: 9, Attempt: 2, LeaseMs: 3, LeaseExpiresMs: 4, AcceptedMs: 5, RedriveOf: 6}))
 	f.Add(wire.AppendStoredPacket(nil, &wire.StoredView{Packet: fullPacket(), Sequence: 7, AcceptedMs: 5}))

@@ -4,8 +4,8 @@ import (
 	"github.com/waystation/waystation/internal/check"
 )
 
-// LevelCostly is the feature level that adds unordered packets, ids by content, next packets, group limits and
-// newest_by. An older node silently ignores these fields, so a sender checks the cluster's level before it uses them.
+// LevelCostly is the feature level that adds unordered packets, ids derived from content, publishing from a settlement, group
+// limits and newest_by. An older node silently ignores these fields, so a sender checks the cluster's level before it uses them.
 const LevelCostly = 11
 
 // Limits are the size limits for packets and frames. Sizes are in bytes.

@@ -35,7 +35,7 @@ func PackFrame(dst, frame []byte) ([]byte, bool) {
 	return append(b, frame[copied:]...), true
 }
 
-// mayPackPacket is like MayPack, but takes a whole packet, which may already be packed.
+// mayPackPacket reports whether an encoded packet is worth compressing: its content is large, not yet compressed and not random.
 func mayPackPacket(packet []byte) bool {
 	if len(packet) < minPackedContent || IsPacked(packet) {
 		return false
@@ -46,8 +46,8 @@ func mayPackPacket(packet []byte) bool {
 
 func hasEncoding(packet []byte) bool { return lastVarint(packet, 7<<3|varint) != 0 }
 
-// StatedSize adds up the sizes that the packed packets declare for their unpacked form. It returns 0 if no packet is
-// packed. The packets must come from WalkFrame, which marks packed packets as malformed.
+// StatedSize adds up the uncompressed sizes that the compressed packets of a frame declare. It returns 0 if no
+// packet is compressed. Pass the packets as WalkFrame has returned them, before they are decompressed.
 func StatedSize(packets []Packet) (size int) {
 	for i := range packets {
 		if IsPacked(packets[i].Raw) {
@@ -112,8 +112,8 @@ func (p *Packet) unpack(free []byte) []byte {
 		return free
 	}
 	_ = p.parse(slices.Clip(raw)) // an error is also stored in Bad
-	// Keep the packed form only if its compressed block expands to exactly the content field. Otherwise PackedView.Fields
-	// could differ from the fields that Validate checks, and readers of the stored packet would trust unchecked fields.
+	// Keep the compressed form only if it is smaller, and its compressed block expands to exactly the content field. Otherwise
+	// a reader of the stored, compressed packet could see other fields than those that were validated after decompression.
 	if from, _, _ := findContent(raw); p.Bad == nil && from == v.contentAt && len(p.Content) == v.ContentSize && len(packed) < len(raw) {
 		p.Packed = packed
 	}

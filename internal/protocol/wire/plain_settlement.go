@@ -2,7 +2,7 @@ package wire
 
 import "unicode/utf8"
 
-// PlainSettlement is a Settlement that has only these fields, which is the common case. Repo aliases the request.
+// PlainSettlement is the common kind of Settlement, which sets only the fields below. Repo points into the request's bytes.
 type PlainSettlement struct {
 	Repo                 []byte
 	Sequence, LeaseToken uint64

@@ -34,11 +34,11 @@ func ProvenanceOf(raw []byte) (x Provenance) {
 	return x
 }
 
-// UnknownRoot is the root of a packet whose age is not known. Such a packet supersedes no other.
+// UnknownRoot is put in a packet's root field if it is unknown when the original packet was sent. Such a packet never replaces another.
 const UnknownRoot = "unknown/0"
 
-// InheritedAge returns the place of the earlier packet from which this packet inherits its age. It is empty for
-// a packet that was sent directly.
+// InheritedAge names, as CLUSTER/SEQUENCE, the earlier packet that counts when this packet's age is compared with another's: the
+// first packet of its chain of settlements, or the original of a mirrored copy. It is empty for a packet that was sent directly.
 func (x *Provenance) InheritedAge() string {
 	switch {
 	case len(x.Root) > 0:
@@ -49,18 +49,18 @@ func (x *Provenance) InheritedAge() string {
 	return string(x.Origin)
 }
 
-// Place is a sequence in one cluster's copy of a repository. It is the parsed form of an origin or a root.
+// Place identifies a packet of a repository by a cluster and a sequence. It is the parsed form of the text CLUSTER/SEQUENCE.
 type Place struct {
 	Cluster uint64 // a hash of the cluster's id, or 0 for the local cluster
 	Seq     uint64
 }
 
-// FormatPlace formats an origin or a root. An empty cluster id means the cluster that stores the packet.
+// FormatPlace returns CLUSTER/SEQUENCE, for a packet's origin or root field. An empty cluster id means the cluster that stores the packet.
 func FormatPlace(cluster string, seq uint64) string {
 	return cluster + "/" + strconv.FormatUint(seq, 10)
 }
 
-// ParsePlace is the inverse of FormatPlace. It returns the zero Place for an invalid text.
+// ParsePlace parses CLUSTER/SEQUENCE. It returns the zero Place for an invalid text.
 func ParsePlace(text string) Place {
 	cluster, digits, found := strings.Cut(text, "/")
 	if !found {
@@ -82,7 +82,7 @@ func (p Place) IsZero() bool { return p == Place{} }
 // Follows reports whether p and q are in the same cluster, and p has the higher sequence.
 func (p Place) Follows(q Place) bool { return p.Cluster == q.Cluster && p.Seq > q.Seq }
 
-// WithRoot returns a copy of a valid CodePacket, with the given root and without an origin.
+// WithRoot returns a copy of a valid, encoded CodePacket, in which the field `root` is set and the field `origin` is removed.
 func WithRoot(packet []byte, root string) []byte {
 	out := make([]byte, 0, len(packet)+sizeWideBytes(root))
 	return appendWideBytes(appendWithout(out, packet, protowire.Number(originKey>>3), protowire.Number(rootKey>>3)), rootKey, root)

@@ -29,7 +29,6 @@ func (p *Packet) Reencode() {
 	_ = p.parse(appendWideUint(out, depthKey, uint64(p.Depth))) // an error is also stored in Bad
 }
 
-// appendWithout appends the fields of message to b, except those with the given numbers.
 func appendWithout(b, message []byte, numbers ...protowire.Number) []byte {
 	for rest := message; len(rest) > 0; {
 		number, _, n := protowire.ConsumeField(rest)

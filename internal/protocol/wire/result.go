@@ -8,7 +8,7 @@ type ResultView struct {
 	Sequence uint64
 	// Duplicate and ContentDiffers are as in Receipt.
 	Duplicate, ContentDiffers bool
-	// DeadGroup, DeadSequence and Withdrawn are as in Receipt.
+	// For a duplicate, DeadGroup and DeadSequence locate the original if it is a dead letter. Withdrawn says why the original was removed.
 	DeadGroup, Withdrawn string
 	DeadSequence         uint64
 	// Code, Field, Message, RetryAfterMs, Expected and Leader are as in Error.

@@ -48,7 +48,7 @@ func (d *DeliveryView) parse(message []byte) (expires, accepted protoTime, err e
 		case 13<<3 | varint:
 			d.Superseded = s.value
 		case supersededMetadataKey:
-			// Another encoder may put other fields between the pairs, so they are collected in a copy.
+			// Copy each pair, because another encoder may have put other fields between them, so that they do not form one slice of the input.
 			k, v, bad := parsePair(s.bytes)
 			d.SupersededMetadata, ok = AppendSupersededPair(d.SupersededMetadata, k, v), bad == nil
 		}

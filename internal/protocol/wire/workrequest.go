@@ -11,7 +11,7 @@ const (
 	MaxNextPackets = 16
 	// MaxNextBytes limits the total encoded size of the packets that one settlement publishes.
 	MaxNextBytes = 1 << 20
-	// MaxDepth limits the length of a chain of next packets. A packet at this depth cannot have next packets.
+	// MaxDepth limits a chain in which the settlement of each packet publishes the next. A packet at this depth cannot publish another.
 	MaxDepth = 16
 )
 
@@ -92,7 +92,7 @@ func AppendCredit(b []byte, credit uint32) []byte {
 // AppendDrain appends WorkRequest.drain to b.
 func AppendDrain(b []byte) []byte { return appendBool(b, 5<<3|byte(varint), true) }
 
-// AppendBreakerOpen appends WorkRequest.breaker_open_ms to b.
+// AppendBreakerOpen appends the field breaker_open_ms to a WorkRequest: how long the worker stays away after its circuit breaker opens.
 func AppendBreakerOpen(b []byte, ms uint32) []byte {
 	return appendUint(b, 7<<3|byte(varint), uint64(ms))
 }
