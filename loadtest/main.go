@@ -1,5 +1,5 @@
 // Loadtest puts load on Waystation nodes, with real code or synthetic packets, injects faults on
-// request, and checks that the relay kept its promises.
+// request, and checks that the cluster kept its guarantees.
 //
 // Start with app.go. It parses the flags (package options), opens the packet stream (workload),
 // starts the nodes (fleet), runs the test (drive, which feeds verify and history) and writes the

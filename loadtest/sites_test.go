@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// The first node leads some raft groups, so its loss causes elections.
+// The test kills site "a". Its node leads some raft groups, so the report must show at least one election.
 func TestSiteIsLost(t *testing.T) {
 	t.Parallel()
 	skipClusterIfShort(t)

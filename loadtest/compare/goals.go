@@ -14,7 +14,7 @@ import (
 type goal struct {
 	setting
 	title string
-	// target is the minimum ratio that meets the goal. For a latency goal, it is the number of ms by which the latency may exceed a synced write.
+	// target is the minimum ratio of our result to the baseline. For a latency goal, it is the milliseconds allowed on top of a synced write.
 	target float64
 	judge  func(g goal, ours *row, m *measured) verdict
 	// rival is set if JetStream runs the load too.
@@ -54,7 +54,7 @@ func againstJetStream(g goal, ours *row, m *measured) verdict {
 	return v
 }
 
-// coresFull is the CPU utilisation at which the goal for incompressible packets counts as met.
+// coresFull is the CPU utilisation at which a load counts as meeting its disk-speed goal anyway, because the CPU is the bottleneck.
 const coresFull = 0.95
 
 func againstDisk(g goal, ours *row, m *measured) verdict {

@@ -10,7 +10,6 @@ import (
 	"github.com/waystation/waystation/loadtest/report"
 )
 
-// measured holds the results of all rounds.
 type measured struct {
 	rows []*row
 	// speeds has the disk's speed in each round.

@@ -35,7 +35,7 @@ type options struct {
 	only *regexp.Regexp
 	// streams is the number of JetStream streams; with 0, streamsFor chooses.
 	streams int
-	// Each element of variants is a change to JetStream's best settings. If there are variants, they are measured instead of the best settings.
+	// Each variant is a list of changes to JetStream's best settings, such as "streams=2". If any are given, only the variants are measured.
 	variants []string
 }
 

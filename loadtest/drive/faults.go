@@ -67,7 +67,8 @@ func (f *faultScheduler) resize(ctx context.Context, stages []int) error {
 	return nil
 }
 
-// track runs a fault function, and records each outage that it announces. An outage ends when the next outage begins or the function returns.
+// track runs a function that injects faults, and records an outage each time the function calls its callback. An
+// outage ends when the next outage begins or the function returns.
 func (f *faultScheduler) track(kind string, do func(began func(what string)) error) error {
 	over := func() {}
 	defer func() { over() }()

@@ -68,7 +68,7 @@ func (t *floodingTeam) countResults(stream grpc.ClientStream) {
 	}
 }
 
-// A flood parses only these protobuf fields. It does not use wire.ScanResults, which allocates strings for each refusal.
+// The flood client reads only these protobuf fields of the answers. The usual parser would allocate strings for each refusal.
 const (
 	answerResultsField = 1 // of PublishStreamResponse
 	resultErrorField   = 3 // of PublishResult

@@ -16,8 +16,8 @@ type loadSender interface {
 	Flush(ctx context.Context) error
 }
 
-// startDrivers starts the sender and worker processes for --client, before the test's clock starts. The test still
-// uses the Go client to read packets back, look them up, and resend them by position.
+// startDrivers starts the Python or TypeScript sender and worker processes (--client), before the test's clock starts.
+// The test still uses the Go client to read packets back, look them up, and resend them with their producer sequence.
 func (r *testRun) startDrivers(ctx context.Context) error {
 	if len(r.httpTargets) == 0 {
 		return errors.New("--client: the nodes have no HTTP port, which this client needs; start them with --http")

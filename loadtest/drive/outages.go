@@ -46,8 +46,8 @@ type outage struct {
 	alone bool
 }
 
-// partitionsOf returns each repository's partition. If the relay does not report its hash seed and
-// partitions, all repositories count as one partition.
+// partitionsOf returns each repository's partition. If the cluster does not report its hash seed and partitions,
+// all repositories count as one partition.
 func partitionsOf(repos []string, c *client.ClusterInfo) []int {
 	of := make([]int, len(repos))
 	if c.HashSeed == 0 || len(c.Partitions) == 0 {

@@ -102,7 +102,7 @@ func (r *testRun) applyLoad(ctx context.Context) {
 	load.Wait()
 }
 
-// startPublishing runs the publisher and the given number of head readers, until the returned function is called.
+// startPublishing starts the publisher, and the given number of readers that poll the repositories' newest sequences.
 func (r *testRun) startPublishing(ctx context.Context, readers int) (stop func()) {
 	tasks := []func(context.Context) error{r.publisher.run}
 	for i := range readers {

@@ -115,8 +115,8 @@ func (p *publisher) run(ctx context.Context) error {
 // memory can be prefetched.
 const prefetchDistance = 4
 
-// sendAll sends one packet per free slot. The last two arguments are the load's start time and the number of packets
-// sent so far. It returns the number of slots used, which is smaller than len(free) if ctx ended or an error occurred.
+// sendAll sends one packet per free slot. The last two arguments, the load's start time and the number of packets sent so far,
+// determine when each packet is due. It returns the number of slots used, which is below len(free) if ctx ended or an error occurred.
 func (p *publisher) sendAll(ctx context.Context, free []*sendSlot, begin time.Duration, n int) (sent int, err error) {
 	ahead := prefetchDistance
 	if p.rate > 0 {
@@ -199,7 +199,7 @@ func (p *publisher) send(ctx context.Context, s *sendSlot, due time.Duration) er
 	p.names.fillPacket(&s.packet, packet, s.index, p.withID)
 	p.history.Send(packet.Repo, s.index, p.clock.now())
 	p.planResend(s, p.random.Float64(), safe || p.withID)
-	// The call does not block: the client's window has room for all slots.
+	// PublishAsync does not block here, because the client allows more packets in flight than the publisher ever sends.
 	if err := p.sender.PublishAsync(ctx, &s.packet, s.onResult); err != nil {
 		p.verifier.Reject(s.repo, s.index)
 		return fmt.Errorf("publish: %w", err)

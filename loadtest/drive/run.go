@@ -165,7 +165,6 @@ func newTestRun(ctx context.Context, fail context.CancelCauseFunc, cfg Config) (
 	return r, nil
 }
 
-// setUpLoad creates the publisher and the parts that observe it.
 func (r *testRun) setUpLoad() {
 	o, now := r.o, func() time.Duration { return r.clock.now() } // a closure, because r.clock is set later
 	window := o.Window
@@ -237,7 +236,7 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 // dialSender retries until ctx ends, because a target that was started together with the load test
 // may not be listening yet.
 func (r *testRun) dialSender(ctx context.Context) (*client.Client, error) {
-	// The client's window is never full, because the send slots already limit all packets in flight, including resends.
+	// Give the client twice the test's own limits on packets in flight (which include resends), so that publishing never blocks in the client.
 	opts := []client.Option{
 		client.WithConnections(r.o.Connections), client.WithWindow(2 * r.o.Window), client.WithWindowBytes(2 * maxInFlightBytes),
 		client.WithObserver(client.Observer{OnRefused: r.refusals.record}),

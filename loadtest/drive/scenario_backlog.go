@@ -108,7 +108,7 @@ func (b *backlogScenario) run(ctx context.Context) error {
 	return b.checkLeftover(ctx)
 }
 
-// fill publishes the stage's packets, one lane after the other.
+// fill publishes the stage's packets: all packets of the first repository, then all packets of the second, and so on.
 func (b *backlogScenario) fill(ctx context.Context, s *backlogStage) error {
 	r := b.r
 	r.setPhase(fmt.Sprintf("filling %d lanes", s.lanes))

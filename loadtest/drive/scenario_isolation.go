@@ -80,7 +80,7 @@ func (s *isolationScenario) disturbedAt(at time.Duration) bool {
 	return phase >= 0 && phase%2 == 1
 }
 
-// redirect sends some packets to the faulty repositories during odd-numbered phases. In the other phases, those repositories get no packets.
+// redirect picks a packet's repository. In every second phase, it diverts some packets to the three faulty repositories.
 func (s *isolationScenario) redirect(repo int) int {
 	if repo >= s.stuck {
 		// The repositories before the faulty ones get these packets too. There may be fewer than three.

@@ -37,7 +37,7 @@ type killableWorker struct {
 	id       int
 	dialer   killableDialer
 	scenario *workersDieScenario
-	// Both contexts end when the worker is killed. Only ctx also ends when the worker is stopped gracefully.
+	// life ends when the worker is killed. ctx ends then too, and also when the worker is stopped gracefully.
 	life, ctx    context.Context
 	kill, cancel context.CancelFunc
 }

@@ -26,14 +26,14 @@ type episode struct {
 	name        string
 	begin       time.Duration
 	longestWait time.Duration
-	// The field `before` holds the counters before the fault. The field `after` holds them after the recovery.
+	// These are the nodes' counters before the fault and after the recovery.
 	before, after siteCounts
 	// The recovery times are measured from the end of the fault.
 	recovery
 }
 
-// repeat injects the fault at each site or link in turn, until ctx ends or fault.Times is reached. A fault that has
-// begun runs under the second context, so that it completes even if ctx ends.
+// repeat injects the fault at each site or link in turn, until ctx ends or fault.Times is reached. A fault that
+// has begun is completed even if ctx ends; only the context `life` aborts it.
 func (s *sitesScenario) repeat(ctx, life context.Context, fault options.Fault) error {
 	turns := s.siteFaults(fault)
 	if fault.Kind == options.LinkCut {

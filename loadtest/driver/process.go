@@ -85,7 +85,6 @@ func (m *message) err() error {
 	return m.Error
 }
 
-// process is a running driver.
 type process struct {
 	name   string
 	cmd    *exec.Cmd

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Elections are counted from raft's debug messages, because a new term alone could also mean a leadership transfer.
-// The log files also survive when a node is killed, and show when each election began.
+// Elections are counted from these raft messages in the nodes' log files. Counting terms would not do, because a planned
+// leadership transfer also starts a new term. The files also outlive a killed node, and show when each election began.
 const (
 	candidateMessage = "became candidate at term "
 	transferMessage  = "received MsgTimeoutNow"

@@ -184,7 +184,6 @@ func (f *Fleet) HTTPAddresses() []string {
 	return collect(f.list(), func(n *Node) string { return n.spec.Addresses.HTTP })
 }
 
-// collect returns a text for each node.
 func collect(nodes []*Node, text func(*Node) string) (texts []string) {
 	for _, n := range nodes {
 		texts = append(texts, text(n))

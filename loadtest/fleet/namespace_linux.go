@@ -138,7 +138,7 @@ func (n *namespaceNetwork) Heal(node int, others []int) error {
 	return n.setNeighbours(node, others, BothWays, macOf)
 }
 
-// setNeighbours updates the MAC addresses in the neighbour tables, between one node and those of the given nodes that are in its site.
+// setNeighbours sets the MAC addresses that a node and the given nodes of its site use for each other. A wrong address cuts the traffic.
 func (n *namespaceNetwork) setNeighbours(node int, others []int, way CutDirection, mac func(int) string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/loadtest/options"
 )
 
-// senders is the index that represents this process in a Network. It is higher than any node's index.
+// senders is the node index that stands for the load test's own process, which sends the packets. It is higher than any real node's index.
 const senders = 253
 
 // Geography assigns each node to a site, and holds the simulated links between the sites. The zero value means a single site.
@@ -26,7 +26,7 @@ func (g *Geography) siteOf(node int) int {
 	return g.Of(node)
 }
 
-// line returns the line that carries the traffic in the given direction, or nil if both ends are in one site.
+// line returns the simulated one-way link that carries the traffic in the given direction, or nil if both ends are in one site.
 func (g *Geography) line(w direction) *link.Line {
 	if g.Mesh == nil {
 		return nil
@@ -34,12 +34,12 @@ func (g *Geography) line(w direction) *link.Line {
 	return g.Mesh.Line(g.siteOf(w.from), g.siteOf(w.to))
 }
 
-// Mesh returns the lines between the sites.
+// Mesh returns the simulated links between the sites.
 func (f *Fleet) Mesh() *link.Mesh { return f.cfg.Geography.Mesh }
 
-// Alone runs a function when no other fault is active, and delays new faults until the function
-// returns. KillSite, CutSite and CutLink may be called only from that function. Each of them runs its
-// callback as soon as the fault is in effect, and undoes the fault after the given duration.
+// Alone runs a function when no other fault is active, and delays new faults until the function returns.
+// KillSite, CutSite and CutLink may be called only from that function. These three methods inject their fault,
+// call their own callback, and undo the fault after the given duration.
 func (f *Fleet) Alone(ctx context.Context, do func() error) error {
 	nodes := f.list()
 	if !f.reserveAll(ctx, nodes...) {

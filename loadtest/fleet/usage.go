@@ -26,7 +26,7 @@ func sumUsage(all ...report.Usage) (sum report.Usage) {
 	return sum
 }
 
-// sumInTurn is like sumUsage, but is for processes that ran one after the other. It therefore does not add up their memory use.
+// sumInTurn adds up the resource use of two processes that ran one after the other. For memory, it takes the larger value.
 func sumInTurn(a, b report.Usage) report.Usage {
 	sum := sumUsage(a, b)
 	sum.RSSBytes = min(sum.RSSBytes, max(a.RSSBytes, b.RSSBytes))

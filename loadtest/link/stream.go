@@ -16,7 +16,6 @@ const (
 	maxChunks = 1024
 )
 
-// chunk is the result of one read.
 type chunk struct {
 	data    []byte
 	err     error

@@ -170,7 +170,7 @@ func (o *Options) ChangesNodes() bool {
 // maxContent is the relay's limit for one packet's content, in bytes.
 const maxContent = 8 << 20
 
-// rule is a function that checks the options. It reports the formatted problem if its first argument is false.
+// rule checks one condition on the options. If ok is false, it records the formatted message as an error.
 type rule func(ok bool, format string, args ...any)
 
 // about returns a rule that prefixes each error message with the name of a flag.

@@ -15,7 +15,7 @@ import (
 type Sites struct {
 	// Names lists the sites' names, which are also used as the nodes' zones.
 	Names []string
-	// RTT, Loss and Bandwidth set the fields of Link. Each list is empty, has one value for all links, or has one value per link.
+	// These are the links' round-trip times, loss rates and bandwidths. Each list is empty, has one value for all links, or one per link.
 	RTT             []time.Duration
 	Loss, Bandwidth []float64
 	// Senders is the name of the site in which the senders and workers run. If it is empty, they run in the first site.

@@ -104,7 +104,6 @@ var (
 	errSteps = errors.New("must be some of fill, return, replace, work, free and idle, joined by +")
 )
 
-// weekendDefaults applies the defaults that depend on the steps.
 func (o *Options) weekendDefaults(given map[string]bool) {
 	w := &o.Scenario.Weekend
 	if !given["phases"] {

@@ -54,7 +54,7 @@ func Median(x []float64) float64 {
 	return (x[(len(x)-1)/2] + x[len(x)/2]) / 2
 }
 
-// MedianOf returns the median of a figure over the results.
+// MedianOf applies a function to each result, and returns the median of the values.
 func MedianOf[T any](results []T, figure func(T) float64) float64 {
 	all := make([]float64, len(results))
 	for i, r := range results {

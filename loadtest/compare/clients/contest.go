@@ -33,7 +33,7 @@ type job struct {
 	QueueType string `json:"queue_type"`
 	// Streams is the number of JetStream streams. The repositories and the window are divided among them.
 	Streams int `json:"streams"`
-	// Cumulative selects Waystation's batch handler. JetStream and RabbitMQ then acknowledge AckEvery messages at once.
+	// Cumulative makes workers settle in batches. Waystation uses its batch handler; the others acknowledge AckEvery messages at once.
 	Cumulative bool `json:"cumulative"`
 	AckEvery   int  `json:"ack_every"`
 	// Count limits the number of packets, and Seconds limits the publishing time. Publishing ends when either limit is reached.
@@ -57,7 +57,6 @@ func (r result) settled() float64    { return float64(r.Timed) / r.Work.Wall }
 func (r result) publishCPU() float64 { return r.Publish.CPU * 1e6 / float64(r.Timed) }
 func (r result) workCPU() float64    { return r.Work.CPU * 1e6 / float64(r.Timed) }
 
-// contest is the state of one comparison.
 type contest struct {
 	options
 	// root is the path of the checkout.

@@ -102,7 +102,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return errors.Join(err, written)
 }
 
-// measureAll measures each row once per round. The sync argument is the normal duration of a synced write.
+// measureAll measures each row once per round. Before each row, it waits until a synced write takes its usual time, the sync argument.
 func (c *contest) measureAll(ctx context.Context, all []*row, sync time.Duration, progress io.Writer) error {
 	for round := range c.rounds {
 		for _, r := range all {

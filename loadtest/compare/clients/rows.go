@@ -65,7 +65,7 @@ func (r *row) settles() string {
 }
 
 // rows returns the contestants in the order in which each round measures them. To save time, the slower configurations
-// settle only in batches. The two rows with JetStream's default settings use different publishing methods.
+// settle only in batches. JetStream's default configuration appears twice per language, with different publishing methods.
 func rows() []*row {
 	var (
 		ours    = system{waystation, "", beforeReceipt, (*contest).startWaystation}

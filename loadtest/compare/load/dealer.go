@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/loadtest/workload"
 )
 
-// dealer distributes the packets of a workload to the connections. If each connection read the workload at its own pace,
-// the connections that get small files would send more than their share.
+// dealer distributes the packets of a workload to the connections. If each connection read the workload at its
+// own pace, connections with small files would run ahead, and the measured mix would have too many small files.
 type dealer struct {
 	run *testRun
 	// connOf maps each repository to its connection. queues holds the packets that wait for each connection.

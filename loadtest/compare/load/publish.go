@@ -109,7 +109,7 @@ func (r *testRun) publishAsync(ctx context.Context, js jetstream.JetStream, p *p
 	return nil
 }
 
-// batchOf returns how many packets one receipt covers, up to the given limit.
+// batchOf returns how many packets to publish per receipt: as many as fit into BatchBytes, but at most the given number.
 func (r *testRun) batchOf(most int) int {
 	if r.BatchBytes == 0 {
 		return most
