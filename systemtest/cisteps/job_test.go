@@ -145,7 +145,7 @@ func gitlab(t *testing.T, j job) (script, checkout string, variables map[string]
 	for name, value := range file.Variables {
 		variables[name] = os.Expand(value, func(name string) string { return variables[name] })
 	}
-	// Start the script as GitLab runners before 19.1 do. If `set -e` then stops the script, Bash exits with 1 instead of the failed command's code.
+	// Run the script through `eval` in a pipeline, as GitLab runners before 19.1 do. There, a failure under `set -e` always exits with 1.
 	return ": | eval " + shell.Quote(strings.Join(file.Job.Script, "\n")) + "\nexit 0", j.commit, variables
 }
 
@@ -163,7 +163,7 @@ type runner struct {
 	forge  *forge
 }
 
-// forEachSystem runs a test once for each CI system. Each run gets a new relay and a new Git repository.
+// forEachSystem runs a test once for each CI system. Each run gets a new Waystation namespace and a new Git repository.
 func forEachSystem(t *testing.T, test func(t *testing.T, name string, r runner)) {
 	for name, s := range systems {
 		t.Run(name, func(t *testing.T) {
@@ -173,7 +173,6 @@ func forEachSystem(t *testing.T, test func(t *testing.T, name string, r runner))
 	}
 }
 
-// A started value represents a job that is running.
 type started struct {
 	t   *testing.T
 	cmd *exec.Cmd
@@ -236,7 +235,7 @@ func (s *started) ends(code int, outcome string, texts ...string) {
 	}
 }
 
-// checkCommandsAreOff checks that the step has disabled GitHub's workflow commands for its log. Only the step's own last line may contain an active command.
+// checkCommandsAreOff checks that GitHub cannot mistake the log for workflow commands (such as ::error::), except for its last line.
 func checkCommandsAreOff(t *testing.T, log string, failed bool) {
 	t.Helper()
 	m := regexp.MustCompile(`(?s)^(?:\+[^\n]*\n)*::stop-commands::([0-9a-f]{32})\n(.*)\n::([0-9a-f]{32})::\n(::error::)?waystation: [^\r\n]+\n$`).FindStringSubmatch(log)

@@ -88,7 +88,7 @@ func TestGroupsShareAPacketButNotItsVerdict(t *testing.T) {
 	r.start(t, j).ends(1, "rejected")
 	testkit.Prints(t, "runs", "1 1", review.runs(), lint.runs())
 
-	// If a group is created after the first packet was sent, the job must send a new packet for that group.
+	// The group "late" is created after the first packet and never receives it. So running the same job for that group must send a new packet.
 	r.relay.run("group create late --start latest")
 	r.relay.newWorker("late").does("exit 65")
 	j.inputs = map[string]string{"group": "late"}

@@ -49,8 +49,8 @@ func (l Language) Main(m *testing.M) {
 	testkit.Main(m)
 }
 
-// announceSkip makes a skipped suite visible, although `go test ./...` hides the output of passing packages. The warning below
-// makes the go command mark the package with "[no tests to run]". The reason for the skip is written straight to the terminal.
+// announceSkip makes a skipped suite visible, although `go test ./...` hides the output of passing packages. It prints the
+// warning that makes the go command mark the package with "[no tests to run]", and writes the reason straight to the terminal.
 func (l Language) announceSkip(why error) {
 	notice := fmt.Sprintf("SKIPPED: the tests of the %s client: %v\n", l.Name, why)
 	fmt.Print(notice, "testing: warning: no tests to run\n")

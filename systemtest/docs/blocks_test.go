@@ -81,7 +81,7 @@ func TestLoadTestFlagsAndMakeTargetsExist(t *testing.T) {
 	}
 }
 
-// commandSpans returns a page's inline code. It skips the changelog and the format pages, whose inline code may look like an invalid command.
+// commandSpans returns a page's inline code. It skips the changelog and the *-format.md pages, whose code may look like an invalid command.
 func commandSpans(p page) []string {
 	if p.path == "CHANGELOG.md" || strings.HasSuffix(p.path, "-format.md") {
 		return nil

@@ -50,7 +50,6 @@ func TestLinksAndAnchorsExist(t *testing.T) {
 	}
 }
 
-// linkTargets returns the files that a page links to.
 func linkTargets(p page) (files []string) {
 	for _, file := range matches(`\]\(([^):\s#]+)[#)]`, p.prose) {
 		files = append(files, path.Join(path.Dir(p.path), file))

@@ -49,7 +49,6 @@ func newChecker(t *testing.T) checker {
 	return c
 }
 
-// call is a parsed command line.
 type call struct {
 	usage
 	given    []string // the names of the flags
@@ -134,8 +133,9 @@ func (u usage) parse(args []string, mention bool) (call, error) {
 
 var synopsisWord = regexp.MustCompile(`\[flags\]|-- CMD \[ARG…\]|--?[a-z][a-z-]*( [A-Z]+)?|[A-Z]+|-`)
 
-// fitsSynopsis reports whether the call matches the command's synopsis. It converts the synopsis to a regular expression.
-// Each operand becomes "x". A flag becomes "()" if the call has it, and otherwise "(missing)", which never matches.
+// fitsSynopsis reports whether the call has the operands and flags that the command's usage line requires. It turns
+// that line into a regular expression, and matches it against one "x" per operand of the call. In the expression,
+// an operand is "x", a flag that the call has is "()", and any other flag is "(missing)", which never matches.
 func (c call) fitsSynopsis(mention bool) bool {
 	pattern := synopsisWord.ReplaceAllStringFunc(c.synopsis, func(word string) string {
 		flag, _, _ := strings.Cut(word, " ")
@@ -191,8 +191,8 @@ func checkGroupSettings(flags []string) error {
 var connectsFirst = regexp.MustCompile(`^(send|work|call|result|cancel|erase|status|findings|repos?|search|tail|dead|group|slow|workers|` +
 	`schedule|namespace|nodes|zones|drain|remove|key|audit|verify)\b`).MatchString
 
-// checkValues runs the real program to validate the flag values. With --help, the program only parses them. With
-// a malformed address, it runs all its checks and then fails to connect.
+// checkValues runs the real program twice to validate the flag values. The first run adds --help, so the values are only
+// parsed. The second run adds a malformed address, so the program runs all its checks but cannot connect to a node.
 func (c checker) checkValues(call call, mention bool) error {
 	args := slices.Concat(strings.Fields(call.name), call.literal)
 	if code, out := command(c.t, append(args, "--help")...); code != 0 {

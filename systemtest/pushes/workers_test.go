@@ -79,7 +79,6 @@ func (a *applier) progress() (applied int, err error) {
 	return len(a.applied), a.err
 }
 
-// startApplier runs an applier until the test ends.
 func startApplier(t *testing.T, box sandbox, c *client.Client, group string, want []update) *applier {
 	box.must(t, "git", "init", "--quiet", "--bare", "applied.git")
 	a := &applier{box: box, want: want, trees: map[string]string{}}

@@ -144,9 +144,8 @@ func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
 	}
 }
 
-// rememberDurable is called before a replica is lost. It records the entries that the replica has synced,
-// because the leader still counts the replica's earlier answers. Those entries may therefore be acknowledged
-// after the loss, even if they reach a majority only then.
+// rememberDurable records which entries a replica has synced, just before the replica is lost. The leader still counts the
+// replica's earlier acknowledgements towards a majority. So such an entry may legitimately be committed after the loss.
 func (o *oracle) rememberDurable(n *node, g storage.RaftGroupID) {
 	m, t := n.logModels[g], o.groups[g]
 	if m == nil {

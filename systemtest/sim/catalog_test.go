@@ -12,16 +12,16 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// The values of settings.Managed. In a managed run, a simulated operator changes the catalog and sends commands
-// (operator_test.go). The leaders apply the changes to their partitions (managedleader_test.go), and
-// oraclemanaged_test.go checks each entry. Such a run needs feature level 8, and most runs use level 10.
+// The values of settings.Managed. In a managed run, a simulated operator changes namespaces and groups, and sends commands
+// such as purges and seeks (operator_test.go). The leaders apply the changes to their partitions (managedleader_test.go),
+// and oraclemanaged_test.go checks each entry. Such a run needs feature level 8, and most runs use level 10.
 const (
 	managedFromStart = 1
 	managedMidRun    = 2 // the run starts at level 7
 )
 
-// seedSettings returns the settings of a seed in TestSeeds. Every second seed gives a managed run, and a third of the managed
-// runs are also costly runs. No bits are flipped on disk in a managed run, because their oracle reads much of the stored state.
+// seedSettings returns the settings for a seed of TestSeeds. About half of the seeds add a simulated operator ("managed"), and a third of
+// those also use limits and superseding ("costly"). Seeds that corrupt the disk get neither, because their checks read the stored state.
 func seedSettings(seed uint64) settings {
 	s := newSettings(seed)
 	switch {

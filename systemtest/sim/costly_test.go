@@ -16,10 +16,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A costly run is a managed run that uses the features for costly work (feature level 11). This file has its settings and
-// packets. See also loan_test.go (limits), output_test.go (live output), oraclenewest_test.go and oracleunordered_test.go.
+// A costly run is a simulation that also uses the features for expensive work (feature level 11): group limits (loan_test.go), live output
+// (output_test.go), superseding (oraclenewest_test.go) and unordered packets (oracleunordered_test.go). This file has its settings.
 
-// costlyState holds the fields of the world that are used only in a costly run.
+// costlyState holds the simulation's state for group limits, unordered packets and the other features of level 11.
 type costlyState struct {
 	plans     map[leaseID]*workPlan
 	unordered map[string]*sentPacket // by repository
@@ -34,7 +34,7 @@ type leaseID struct {
 	token repository.Token
 }
 
-// workPlan holds extra fields for the settlements of one lease. The worker adds them to each of these settlements, even to stale and repeated ones.
+// workPlan says what a worker adds to every settlement of one lease, even a stale or repeated one: packets to publish, a cost, a pause.
 type workPlan struct {
 	next   []nextPacket
 	cost   *uint32
@@ -51,7 +51,7 @@ const (
 	nextProducer      = "a worker"
 )
 
-// costly converts the settings of a managed run to the settings of a costly run. Most costly runs have two partitions, which must share the limits.
+// costly turns on the features of level 11, such as group limits. It usually chooses two partitions, so that they must share each limit.
 func (s settings) costly() settings {
 	r := rand.New(rand.NewPCG(s.Seed, 17))
 	s.Costly, s.LevelInstantMarks, s.Groups, s.WindowMs = 1, 1, oneOf(r, 1, 2, 2, 2), oneOf(r, 1000, 10_000)
@@ -64,15 +64,15 @@ func (s settings) costly() settings {
 	return s
 }
 
-// costlyLevel reports whether the leader's partition has reached level 11.
+// costlyLevel reports whether this run uses the features of level 11, such as group limits, and the partition has reached that level.
 func (d *partitionLeader) costlyLevel() bool { return d.g.w.settings.Costly > 0 && d.levelManaged() }
 
-// isCostly reports whether a group gets the settings of feature level 11. A run's first group may be created before that level is reached.
+// isCostly reports whether a group may use limits and superseding. The first group may not if it is created before the run's upgrade.
 func (w *world) isCostly(id repository.GroupID) bool {
 	return w.settings.Costly > 0 && (id > 1 || w.settings.Managed == managedFromStart)
 }
 
-// completeCostly chooses the group settings that feature level 11 has added. The limits are low, because a run lasts only for seconds.
+// completeCostly gives a group random settings for superseding and limits. The limits are low, so that a run of a few seconds reaches them.
 func (w *world) completeCostly(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<48)
 	if w.settings.Growing > 0 && (w.settings.Seed+uint64(c.ID))%3 > 0 {
@@ -90,7 +90,7 @@ func (w *world) completeCostly(c *repository.GroupConfig) {
 	}
 }
 
-// addCostlyFields gives a packet a cost and metadata. The metadata contains the packet's label, to test that an erase also removes metadata.
+// addCostlyFields gives a packet a cost and metadata. The metadata contains the packet's unique text, to test that an erase removes it too.
 func (p *sentPacket) addCostlyFields(r *rand.Rand) {
 	const metadataField, costField = 3, 16
 	p.branch, p.cost = oneOf(r, "", "a", "a", "b"), oneOf[uint32](r, 1, 1, 1, 2, 2, 3, 3, 5, 8, 12)
@@ -104,7 +104,7 @@ func (p *sentPacket) addCostlyFields(r *rand.Rand) {
 	}
 }
 
-// newCostlyPacket returns a packet that does not come from a producer.
+// newCostlyPacket returns a packet with a cost and metadata, but without a producer's sequence number.
 func (w *world) newCostlyPacket(g storage.RaftGroupID, repo, sender string, r *rand.Rand) *sentPacket {
 	w.serial++
 	p := &sentPacket{serial: w.serial, repo: repo, group: g, priority: repository.PriorityNormal, kind: oneOf(r, packetKinds...), producer: sender}
@@ -114,8 +114,8 @@ func (w *world) newCostlyPacket(g storage.RaftGroupID, repo, sender string, r *r
 	return p
 }
 
-// planWork chooses the workPlan of a new lease. If a packet was itself published by a settlement, the plan adds
-// no next packets to it. Otherwise the number of packets would grow without limit when there are several groups.
+// planWork chooses at random what the settlements of a new lease will add, such as follow-up packets to publish. A follow-up
+// packet gets no follow-ups itself: every group would add its own, and the number of packets would grow without limit.
 func (d *partitionLeader) planWork(h *heldLease) {
 	w, id := d.g.w, leaseID{laneKey{h.group, h.repo}, h.token}
 	if !d.costlyLevel() || w.plans[id] != nil {
@@ -138,7 +138,7 @@ func (w *world) planOf(s *repository.Settle) *workPlan {
 	return w.plans[leaseID{laneKey{s.Group, string(s.Repo)}, s.Token}]
 }
 
-// addPlan adds the lease's workPlan to a settlement. It adds all planned next packets, even if their parent packet is not part of this settlement.
+// addPlan adds the lease's planned extras to a settlement. On purpose, it includes follow-ups of packets that the settlement does not cover.
 func (w *world) addPlan(s *repository.Settle) {
 	plan := w.planOf(s)
 	if plan == nil || s.Kind == repository.SettleExpire {
@@ -155,8 +155,8 @@ func (w *world) addPlan(s *repository.Settle) {
 	}
 }
 
-// publishNext adds a settlement's next packets to the model, but only if their parent packet was
-// really settled. checkStored later detects whether Apply has published too few or too many packets.
+// publishNext adds to the model the follow-up packets that a settlement publishes, but only for packets that were really
+// settled. A later comparison with the stored state detects whether the real code has published too few or too many.
 func (e *entryCheck) publishNext(s *repository.Settle, settled []repository.Seq) {
 	for i := range s.Results {
 		x := e.w.planOf(s).next[i]
@@ -180,11 +180,11 @@ func unorderedNames(g int) []string {
 
 func isUnordered(repo string) bool { return strings.Contains(repo, wire.UnorderedMarker) }
 
-// orderedRepos is like liveRepos, but returns only the repositories of ordered packets.
+// orderedRepos returns a partition's repositories, without those of deleted namespaces and those that hold an unordered packet.
 func (w *world) orderedRepos(g int) []string { return slices.DeleteFunc(w.liveRepos(g), isUnordered) }
 
-// sendUnordered sends the unordered packet that n selects. The set of packets is small, so that each packet is
-// resent both before and after its repository is forgotten.
+// sendUnordered sends the unordered packet that n selects. There are only a few such packets, so each is sent
+// many times: both while the cluster still remembers its id, and after the id has expired.
 func (d *partitionLeader) sendUnordered(n uint64) bool {
 	if !d.costlyLevel() {
 		return false
@@ -207,7 +207,8 @@ func (w *world) advanceClocks(by time.Duration) {
 	}
 }
 
-// finishCostly is the last phase of a costly run. It lets all records expire, resends the unordered packets, and lets all records expire again.
+// finishCostly ends a run that uses the features of level 11. It lets all records expire, resends the unordered
+// packets, and lets all records expire again.
 func (w *world) finishCostly(do func(op) error) error {
 	if err := w.expireAll(do); err != nil {
 		return err

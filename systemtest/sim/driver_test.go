@@ -85,8 +85,8 @@ func newDriver(w *world) *driver {
 	}
 	if w.settings.Costly > 0 {
 		d.weights[opDeliverLoan], d.weights[opWriteOutput], d.weights[opFollow], d.weights[opSendUnordered] = 30, 6, 4, 0.3
-		// Run these ops more often, because each grant and each seek takes extra steps in a costly
-		// run. Otherwise few packets would be granted between the faults.
+		// With group limits and superseding, each lease and each seek takes extra steps. Run the ops for these steps
+		// more often; otherwise few packets would be delivered between the faults.
 		for _, k := range []opKind{opPull, opRequest, opReply, opPropose, opApply, opWrite, opSync, opMaintain} {
 			d.weights[k] *= 2.5
 		}

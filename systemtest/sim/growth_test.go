@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// growLeases proposes to add packets to each lease of the worker, like a real session that has spare credit. It
-// relies on Apply to refuse the grants that are not allowed.
+// growLeases proposes to add packets to each lease of the worker, as a real node does when a worker has room for more. It
+// does not check whether the group's settings allow that, because the state machine must refuse such a proposal itself.
 func (d *partitionLeader) growLeases(x *worker, give func(h *heldLease)) {
 	if !d.g.part.machine.AllowsGrowth() {
 		return
@@ -22,8 +22,8 @@ func (d *partitionLeader) growLeases(x *worker, give func(h *heldLease)) {
 	}
 }
 
-// onGrown adds packets to a tracked lease, and delivers them unless the lease is ending. The lease's deadline at
-// the worker stays the same.
+// onGrown handles a committed command that has added packets to a lease. It delivers the packets to the worker,
+// unless the lease is ending. The worker's deadline for the lease stays the same.
 func (d *partitionLeader) onGrown(key laneKey, res *repository.GrantResult, give func(h *heldLease)) {
 	l := d.leases[key]
 	switch {
@@ -46,8 +46,8 @@ func (h *heldLease) add(seqs []repository.Seq) {
 	}
 }
 
-// grow checks a grant that extends a live lease. The added packets must directly follow the leased
-// packets (promises P2 and P4). The group must not have a limit, a hold or a NewestBy setting.
+// grow checks a command that adds packets to a live lease. The added packets must directly follow the leased packets.
+// The group must not have a limit, must not supersede packets (NewestBy), and must not be paused by a worker.
 func (e *entryCheck) grow(c *repository.Grant, r *repository.GrantResult) {
 	w, repo, cfg := e.w, string(c.Repo), e.consumers[c.Group]
 	l := e.lane(c.Group, repo)

@@ -63,8 +63,8 @@ func (w *world) heal() error {
 	return nil
 }
 
-// The finish method executes rounds without faults until no work is left. It fails after 300 rounds
-// without progress. A run with zones gets extra rounds, because leaders wait before they return to a zone.
+// The finish method executes rounds without faults until no work is left. It fails after 300 rounds without progress.
+// A run with zones gets extra rounds, because leadership moves back to a recovered zone only after a delay.
 func (w *world) finish(do func(op) error) error {
 	patience := 300
 	if w.settings.Zones > 0 {

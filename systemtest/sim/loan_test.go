@@ -8,32 +8,32 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Apply must enforce a group's limits regardless of the leaders' proposals. To test this, the simulated leaders
-// propose grants without having borrowed a share of the limit. They also borrow and return random amounts.
+// One partition, a group's "home", owns the group's limits and lends parts of them to all partitions. The simulated leaders misbehave on
+// purpose: they lease packets without borrowing first, and borrow and return random amounts. The state machine must still keep the limits.
 
-// loanMessage is a message between partitions. If loanMessage.lend is set, it is a request to a group's home partition.
-// Otherwise it carries the answer to such a request, or announces a hold.
+// loanMessage is a message between partitions about a group's limits. If the field lend is set, it asks the partition that owns
+// the limits for a part of them. Otherwise it is the answer to such a request, or announces that a worker has paused the group.
 type loanMessage struct {
 	to     storage.RaftGroupID
 	lend   *repository.Lend
 	borrow repository.Borrow
 }
 
-// The possible outcomes of delivering a loan message.
+// These are the possible fates of a message that borrows or lends a part of a group's limits.
 const (
 	loanArrives = iota
 	loanLost
 	loanRepeated
 )
 
-// maxLoanMessages limits the loan messages in transit. Beyond the limit, the oldest message is dropped.
+// maxLoanMessages limits the messages about group limits that are in transit. Beyond the limit, the oldest message is dropped.
 const maxLoanMessages = 24
 
 func (w *world) sendLoan(x loanMessage) {
 	w.loans = append(w.loans[max(len(w.loans)+1-maxLoanMessages, 0):], x)
 }
 
-// deliverLoan delivers a loan message to the given node if that node believes that it is the leader. Otherwise the newest leader gets the message.
+// deliverLoan delivers a message about group limits: to the given node if it believes that it leads, and otherwise to the newest leader.
 func (w *world) deliverLoan(at, fate, node int) bool {
 	if at >= len(w.loans) {
 		return false
@@ -72,8 +72,8 @@ func (d *partitionLeader) borrow(x *repository.Borrow, done func(*repository.Res
 	d.submit(func(b *repository.EntryBuilder) { b.AddBorrow(x) }, func(e *entryCheck) { e.learnHold(x.Group, x.Loan.Hold) }, done)
 }
 
-// askHome reports the partition's current loan to the group's home partition. It also asks to borrow enough of the
-// limits for the given number of additional packets, each of which has the given cost.
+// askHome tells the partition that owns a group's limits how much this partition has borrowed and used. It also
+// asks to borrow enough for the given number of additional packets, each of which has the given cost.
 func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	w := d.g.w
 	a, limited := d.g.part.machine.Allowance(id, w.logNow(d.g))
@@ -87,7 +87,7 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	w.sendLoan(loanMessage{to: storage.RaftGroupID(repository.HomeOf(id, w.settings.Groups)) + 1, lend: x})
 }
 
-// giveBack sometimes returns unused shares of the group limits, which this partition has borrowed from the home partitions.
+// giveBack picks groups at random, and returns the unused part of their limits that this partition has borrowed.
 func (d *partitionLeader) giveBack() {
 	w, m := d.g.w, d.g.part.machine
 	if w.catalog.healing && w.unsettledPacket() == "" {
@@ -107,7 +107,7 @@ func (d *partitionLeader) giveBack() {
 	}
 }
 
-// spreadHolds notifies the other partitions that an entry has put the given groups on hold.
+// spreadHolds tells the other partitions that a worker has asked to pause deliveries to the given groups.
 func (d *partitionLeader) spreadHolds(groups []repository.GroupID) {
 	for _, id := range groups {
 		a, _ := d.g.part.machine.Allowance(id, 0)
@@ -134,7 +134,7 @@ func (d *partitionLeader) nextCost(key laneKey) (cost uint32, of repository.Seq)
 	return wire.CostOf(data), next.Seq
 }
 
-// recharge proposes a new charge time for a redelivered lease. The lease then counts against the group's limits as if it had been granted now.
+// recharge proposes that a lease that is delivered again counts against the group's limits as if it had been granted now.
 func (d *partitionLeader) recharge(l *openLease) {
 	if d.costlyLevel() {
 		d.submit(func(b *repository.EntryBuilder) { b.AddRecharge(l.key.group, []byte(l.key.repo), l.token) }, func(e *entryCheck) { e.recharge(l.key, l.token) }, nil)

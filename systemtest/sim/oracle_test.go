@@ -44,7 +44,7 @@ type groupModel struct {
 	// lostLogs holds, for each lost replica, the part of its log that was synced before the loss.
 	lostLogs []logModel
 	managed  *managedModel
-	// mustSurvive is true while every configuration must survive the loss of a zone: see noteSurvival.
+	// mustSurvive is true while every configuration of this raft group must keep a majority after the loss of any one zone.
 	mustSurvive bool
 
 	forgottenSeq repository.Seq // the highest sequence that any forgotten repository had; used at feature level 13

@@ -27,7 +27,7 @@ type laneModel struct {
 	marks          []markModel
 	leftDuringWalk map[repository.Seq]bool
 	rewoundAt      map[repository.Seq]uint64
-	// inPlace holds, for each priority, the last packet that was redriven without getting a new sequence. It is used from feature level 10 on.
+	// inPlace holds, for each priority, the last dead letter that was queued again under its old sequence. It is used from feature level 10 on.
 	inPlace [repository.Priorities]redriveModel
 	costlyLane
 }

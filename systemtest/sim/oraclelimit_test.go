@@ -11,13 +11,13 @@ import (
 // checks their sum at every grant. A grant counts for one period of the limit, measured in its own partition's
 // log time. Unless a clock jumps, this is at least one period of real time.
 
-// chargeModel is one charge against a group's limits. The charge is either for a lease, or for the amount by which a packet exceeded its estimated cost.
+// chargeModel is one use of a group's rate limit and budget: either a lease, or the amount by which a packet exceeded its estimated cost.
 type chargeModel struct {
 	partition     storage.RaftGroupID
 	atMs          int64
 	packets, cost uint64
-	// These fields mark the charge as a debt. A debt counts only in its own partition, because other partitions may
-	// have used their shares of the limit before they learned of the debt.
+	// These flags mark use that was added after the lease was granted. It counts only in its own partition's checks,
+	// because the other partitions may have used up their parts of the limit before they heard of it.
 	packetsOwed, costOwed bool
 	lane                  *laneModel // the leased lane; nil if the charge is not for a lease
 	token                 repository.Token
@@ -25,21 +25,21 @@ type chargeModel struct {
 	answered              bool
 }
 
-// holdAnswers is how many packets must finish after a hold before the group runs at full speed again.
+// After a worker has paused a group, deliveries ramp up slowly until holdAnswers leases have ended as done or dead.
 const holdAnswers = 32
 
 func (e *entryCheck) correctsLimits() bool {
 	return e.m.Config().FeatureLevel >= repository.LevelCombined
 }
 
-// learnResumes ends the model's hold if the group's new settings show that the group was resumed.
+// learnResumes ends a pause that a worker has requested, in the model, if the group's new settings show that a user has resumed the group.
 func (e *entryCheck) learnResumes(c *repository.GroupConfig) {
 	if e.correctsLimits() {
 		e.learnHold(c.ID, repository.Hold{Resumes: c.Resumes})
 	}
 }
 
-// learnHold records that the partition has learned that a group was put on hold or was resumed. Resuming a group ends all its earlier holds.
+// learnHold records that the partition has heard that a worker paused a group, or that a user resumed it. Resuming ends all earlier pauses.
 func (e *entryCheck) learnHold(id repository.GroupID, h repository.Hold) {
 	if g := e.managed.groups[id]; g != nil && h.Resumes >= g.holdResumes {
 		if h.Resumes > g.holdResumes {
@@ -102,7 +102,7 @@ func oneIf(b bool) uint64 {
 	return 0
 }
 
-// discharge updates the model for a settlement that has ended a lease.
+// discharge corrects a lease's use of the group's limits when a settlement ends the lease, and records any pause that the worker requests.
 func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	x.answered = s.Kind == repository.SettleDone || s.Kind == repository.SettleDead
 	if s.Unstarted > 0 && e.correctsLimits() {
@@ -124,7 +124,7 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	}
 }
 
-// recharge sets the time of a lease's charge to now. A charge that was older than the limit's period becomes a debt.
+// recharge makes a lease count against the limits from now. If it had already stopped counting, it now counts only in its own partition.
 func (e *entryCheck) recharge(k laneKey, token repository.Token) {
 	l, c := e.lane(k.group, k.repo), e.consumers[k.group]
 	if x := l.charge; l.token == token && x != nil {
@@ -134,7 +134,7 @@ func (e *entryCheck) recharge(k laneKey, token repository.Token) {
 	}
 }
 
-// endTooCostly models a grant that made a dead letter instead of a lease. The packet must be next in its lane, and must cost more than the budget.
+// endTooCostly models a packet that became a dead letter instead of being leased. It must be next in line, and cost more than the budget.
 func (e *entryCheck) endTooCostly(c *repository.Grant) {
 	k := laneKey{c.Group, string(c.Repo)}
 	if !slices.Contains(e.deadWrites, deadLetterWrite{k, c.CostOf, repository.ReasonBudget}) {

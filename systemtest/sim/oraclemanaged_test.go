@@ -54,7 +54,7 @@ type consumerModel struct {
 	since    uint64   // the entry that created it
 	sought   bool     // a seek has replaced its start
 	requests []uint64 // of its marks
-	// holdEpoch is the epoch of the newest hold that the partition knows of. heldUntilMs is the time at which the last of its holds ends.
+	// A hold is a pause of the group that a worker has requested. holdEpoch identifies the newest hold, and all holds end by heldUntilMs.
 	holdEpoch   uint64
 	holdResumes uint32 // the highest resume counter that the partition has seen
 	heldUntilMs int64

@@ -15,14 +15,14 @@ type markModel struct {
 	entry uint64 // the index of its entry
 }
 
-// redriveModel describes a redrive in which the packet kept its sequence.
+// redriveModel describes a dead letter that was queued again under its old sequence.
 type redriveModel struct {
 	seq  repository.Seq
 	atMs int64
 }
 
-// The passes method reports whether this purge or seek removes a packet from a lane. For a packet
-// that was redriven in place, the time of the redrive counts as its arrival time.
+// The passes method reports whether this purge or seek removes a packet from a group's queue. If the packet is a
+// dead letter that was queued again under its old sequence, the time of that redrive counts as its arrival time.
 func (x *markModel) passes(l *laneModel, r *repoModel, seq repository.Seq) bool {
 	switch purge, again := x.Kind == repository.MarkPurge, l.inPlace[r.bySeq[seq].priority]; {
 	case again.seq == seq && !l.ended[seq]:
@@ -80,8 +80,8 @@ func (e *entryCheck) mark(x repository.Mark) {
 	e.w.trace("marked %+v", x)
 }
 
-// restartLane applies a seek or a purge to a lane (docs/guides/control.md). A seek ends the lane's
-// lease, its blocked state and its parked state. A purge ends them only for the packets that it removes.
+// restartLane applies a seek or a purge to one repository of a group (docs/guides/control.md). A seek always ends the lease, and
+// the blocking or parking that a dead letter has caused. A purge ends a lease or a block only if it removes the packets concerned.
 func (e *entryCheck) restartLane(k laneKey, seek bool) {
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	if open := l.openItems(); len(open) > 0 && (seek || l.passes(r, open[0])) {
@@ -95,8 +95,8 @@ func (e *entryCheck) restartLane(k laneKey, seek bool) {
 	}
 }
 
-// moveRedriven updates the model when a walk has moved a packet from the head of a lane to the end.
-// The move is allowed only if the packet was redriven in place, and no purge or seek removes it.
+// moveRedriven updates the model when a purge or seek has moved a packet from the front of a group's queue to the end.
+// Only a dead letter that was queued again under its old sequence may move, and only while a purge or seek is in progress.
 func (e *entryCheck) moveRedriven(eff *repository.Effects) {
 	eff.Each(func(kind repository.OpKind, key, value []byte) {
 		if key[2] != tableRedriven || kind != repository.OpSetNew {
@@ -116,7 +116,7 @@ func (e *entryCheck) moveRedriven(eff *repository.Effects) {
 	})
 }
 
-// checkPending checks a lane whose purge is still pending. The lane must already report its packets as if the purge were complete.
+// checkPending checks a repository that a running purge has not reached yet. Its packets must already be reported as if it had been purged.
 func (e *entryCheck) checkPending(k laneKey) {
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	if slices.ContainsFunc(l.marks, func(x markModel) bool { return x.Kind == repository.MarkSeek }) {

@@ -10,11 +10,11 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// The oracle finds the superseded packets in an entry's writes, and checks that superseding them was allowed. It
-// also predicts which packets must be superseded, and which packets each delivery replaces. It makes no
-// prediction while a lane waits for a walk, because the outcome depends on the walk's progress.
+// The oracle finds the superseded packets in an entry's writes, and checks that superseding them was allowed. It also
+// predicts which packets must be superseded, and which packets each delivery replaces. It predicts nothing for a repository
+// that a background pass (as after a seek) has yet to reach, because the outcome depends on how far that pass is.
 
-// costlyLane holds the fields of a lane's model that are used only in a costly run (see costly_test.go).
+// costlyLane holds the part of a lane's model that only the features of level 11 need, such as superseding and group limits.
 type costlyLane struct {
 	valued    map[repository.Seq]*valueModel
 	newest    map[string]repository.Seq // the newest packet for each NewestBy value
@@ -45,7 +45,7 @@ type supersession struct {
 	checked        bool
 }
 
-// valueOf returns the packet's value for the given NewestBy setting, or "" if the packet has no such value.
+// valueOf returns the packet field that the group setting NewestBy names. A newer packet supersedes older ones with the same value, unless "".
 func valueOf(newestBy string, p *sentPacket) string {
 	switch newestBy {
 	case "repo":
@@ -78,8 +78,9 @@ func (e *entryCheck) expiresNow(k laneKey, seq repository.Seq) bool {
 	return slices.ContainsFunc(e.expiries, func(y expiry) bool { return y.laneKey == k && y.seq == seq })
 }
 
-// supersede updates the model for the packets that this entry has superseded in a lane. It handles a packet only if its successor is already
-// accepted and has at least the given sequence. A leased packet is left for a later call, unless its successor has revoked the lease.
+// supersede checks and records the packets of one repository that this entry has replaced by newer ones. It
+// skips, for a later call, a packet whose replacement is not yet in the model or has a sequence below the given
+// one. It also skips a leased packet, unless the replacement has ended the lease.
 func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	for i := range e.supersessions {
 		x := &e.supersessions[i]
@@ -122,7 +123,7 @@ func (e *entryCheck) supersedeByWalk() {
 	}
 }
 
-// supersedeRevoked supersedes outdated packets whose lease was revoked. A lease is revoked when another of its packets is cancelled.
+// supersedeRevoked handles leases that a cancel has ended. Their other packets are no longer leased, so newer packets can now replace them.
 func (e *entryCheck) supersedeRevoked() {
 	for _, x := range e.res.Revoked {
 		if x.Cause == repository.RevokedByCancel {
@@ -149,7 +150,7 @@ func (e *entryCheck) isSkipped(g *consumerModel, p *sentPacket, seq repository.S
 	return false
 }
 
-// stopSuperseded ends a packet's lease in the model, if Apply has revoked the lease because the packet was superseded.
+// stopSuperseded ends a packet's lease in the model, if the real code has ended that lease because a newer packet replaces the packet.
 func (e *entryCheck) stopSuperseded(x *supersession) bool {
 	i := slices.IndexFunc(e.res.Revoked, func(y repository.Revocation) bool {
 		return y.Cause == repository.RevokedBySuccessor && y.Group == x.group && y.Repo == x.repo && y.Seq == x.seq
@@ -162,8 +163,8 @@ func (e *entryCheck) stopSuperseded(x *supersession) bool {
 	return true
 }
 
-// compareArrival checks that a new packet has superseded the previous packet that has the same NewestBy value. The
-// check applies only if the previous packet may be superseded.
+// compareArrival checks that a new packet has replaced the previous packet with the same value of the field that NewestBy names.
+// The check is skipped if the previous packet is no longer waiting, or is leased and the group lets leased packets finish.
 func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq repository.Seq) {
 	k, l, c := laneKey{g.id, p.repo}, e.lane(g.id, p.repo), e.consumers[g.id]
 	value := valueOf(c.NewestBy, p)
@@ -182,15 +183,16 @@ func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq reposit
 	}
 }
 
-// mayBeSuperseded reports whether a packet is certainly waiting. Below feature level 13, the packet must also never have blocked its lane.
+// mayBeSuperseded reports whether a packet is certainly waiting, so that a newer packet can replace it. Below
+// feature level 13, a packet that blocks its repository, or was redriven under its old sequence, cannot be replaced.
 func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 	l := e.lane(k.group, k.repo)
 	return l.valued[seq] != nil && !l.ended[seq] && !e.expiresNow(k, seq) &&
 		(e.w.settings.Combined > 0 || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].priority].seq != seq)
 }
 
-// couldStopNewer reports whether a dead letter could block or park newer packets. It returns true only if the group
-// uses NewestBy, and the dead letter comes from a redriven packet that has failed again.
+// couldStopNewer reports whether a redriven packet that has failed again could hold up newer packets, by
+// blocking or parking them. It is true only for a group that keeps just the newest packets (NewestBy).
 func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	l, r, c := t.lane(k.group, k.repo), t.repos[k.repo], t.consumers[k.group]
 	stops := c.OrderPolicy == repository.OrderBlock
@@ -200,8 +202,8 @@ func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	return stops && r.redriven[dead] && c.NewestBy != ""
 }
 
-// checkNewest checks that a granted packet is neither outdated nor debounced. It also checks that the grant correctly
-// reports which packets the granted packet replaces.
+// checkNewest checks that a leased packet has no newer replacement waiting, and that its debounce delay has
+// passed. It also checks that the lease correctly reports which older packets the leased packet replaces.
 func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	l, r, c := e.lane(k.group, k.repo), e.repos[k.repo], e.consumers[k.group]
 	p, v := r.bySeq[x.Seq], l.valued[x.Seq]
@@ -281,7 +283,7 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 		}
 		return
 	}
-	// During a walk the model may lag behind the real lane, so accept a cancel that had no effect.
+	// While a purge or seek is in progress, the model may lag behind the real state, so accept a cancel that had no effect.
 	if walking && !out.Cancelled {
 		return
 	}
@@ -305,6 +307,6 @@ func (e *entryCheck) cancelInGroup(x *repository.Withdraw) {
 	e.w.count(cancelledInGroup, waits)
 }
 
-// mayStayOut records which packets a seek does not have to restore. This concerns lanes that filter by kind.
-// Below level 13, the seek restores a superseded or cancelled packet only if the cursor has passed the packet.
+// mayStayOut records that a seek need not restore the packets that were superseded or cancelled. Below feature level
+// 13, in a group that filters by kind, a seek restores such a packet only if the group had already moved past it.
 func (l *laneModel) mayStayOut() { maps.Copy(l.leftDuringWalk, l.takenOut) }

@@ -38,8 +38,8 @@ func unescapeRepo(escaped []byte) string {
 	return strings.ReplaceAll(string(escaped), "\x00\xff", "\x00")
 }
 
-// recordDeadLetters updates the lanes' dead letters. A dead letter may be removed only by a command that refers
-// to it, or by a newer dead letter of the same packet. Dead letters expire only at the end of a costly run.
+// recordDeadLetters updates the model's dead letters. A dead letter may be removed only by a command that refers to it,
+// or by a newer dead letter of the same packet. Dead letters expire only when the clocks jump ahead at the end of a run.
 func (e *entryCheck) recordDeadLetters() {
 	last := map[deadLetterWrite]repository.Reason{}
 	for _, x := range e.deadWrites {
@@ -115,7 +115,8 @@ func (e *entryCheck) hasRedriven(g repository.GroupID, p *sentPacket, seq reposi
 	return ok
 }
 
-// checkPolicy checks whether a lane is correctly blocked or parked. Below feature level 10, a walk ends these states when it moves the packets.
+// checkPolicy checks that a dead letter blocks the repository exactly when the model says so. Below feature level 10, a purge
+// or seek may end the blocking or parking at any time while it is in progress, so the model then follows the real state.
 func (e *entryCheck) checkPolicy(k laneKey, l *laneModel, info *repository.LaneInfo) {
 	if len(l.marks) > 0 && info.Blocked == 0 && e.w.settings.LevelInstantMarks == 0 {
 		l.blocked = 0

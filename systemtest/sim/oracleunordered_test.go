@@ -20,8 +20,8 @@ func (e *entryCheck) readForgotten(eff *repository.Effects) {
 	})
 }
 
-// The forget method checks that a deleted repository record was no longer needed, and resets the
-// repository's model. The model keeps the old packets, because lagging replicas still serve them.
+// The forget method checks that an unordered packet's repository was deleted only when it was no longer needed,
+// and resets its model. The model keeps the old packets, because lagging replicas still serve them.
 func (e *entryCheck) forget(repo string) {
 	ns, r := namespace.Of(repo), e.repos[repo]
 	if !e.hasNamespace(ns) {
@@ -59,10 +59,10 @@ func (e *entryCheck) forget(repo string) {
 	e.w.acted[repoForgotten]++
 }
 
-// leftoverCostly returns a description of a record that should have expired, or "" if there is none. It looks for lane gaps, NewestBy
-// values and outputs. It also looks for records of an unordered packet, unless that packet is still stored or is a dead letter.
+// leftoverCostly describes a stored record that should have expired by the end of the run, or returns "". It looks for the records
+// of superseding and live output, and for any record of an unordered packet that is neither stored nor a dead letter any more.
 func (t *groupModel) leftoverCostly(w *world, g storage.RaftGroupID) string {
-	// Search for a name only if it is gone from both namespaces, because the plain name is a substring of the namespaced name.
+	// The same name exists in two namespaces, and a search for "r" also finds the other namespace's "r". So require that both are gone.
 	gone := slices.DeleteFunc(w.liveRepos(int(g)), func(repo string) bool {
 		_, plain := namespace.Split(repo)
 		return !isUnordered(repo) || t.holdsPacket(repo) || t.holdsPacket(w.catalog.second().Qualify(plain))

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// outputText returns a byte range of the output that a worker writes for a packet under one lease. The output contains
-// the packet's label, which an erase must remove.
+// outputText returns a byte range of the output that a worker writes for a packet under one lease. The output
+// contains the packet's unique text, to test that an erase removes the output too.
 func outputText(p *sentPacket, token repository.Token, from, to uint64) []byte {
 	line := fmt.Appendf(p.label(), "under %d\n", token)
 	return bytes.Repeat(line, int(to)/len(line)+1)[from:to]
@@ -58,7 +58,7 @@ func (e *entryCheck) writeOutput(c *repository.OutputWrite) {
 	e.outputsSeen++
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	stale := out.Code == repository.Stale || out.Code == repository.UnknownGroup
-	// If a later command of this entry revokes the lease, the model has already ended that lease at this point.
+	// Skip the check if a later command of this entry revokes the lease. The write was valid, but the model has already ended the lease.
 	revoked := slices.ContainsFunc(e.res.Revoked, func(x repository.Revocation) bool {
 		return x.Group == k.group && x.Repo == k.repo && x.Token == c.Token
 	})

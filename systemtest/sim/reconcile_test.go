@@ -10,8 +10,7 @@ import (
 	"github.com/waystation/waystation/storage/raftlog"
 )
 
-// memberState is the state of a node's membership work. It corresponds to node/internal/member in a real
-// node.
+// memberState holds what a simulated node needs to join the cluster, watch its peers and move replicas (node/internal/member in a real node).
 type memberState struct {
 	calls       []*metaCall
 	announced   bool

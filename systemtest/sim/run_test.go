@@ -93,7 +93,7 @@ func rerun(t *testing.T, s settings, ops []op, heal bool) runHistory {
 	return h
 }
 
-// fixedSeeds returns how many seeds a test runs: all with -long, and otherwise a quarter. `make sim` runs other seeds.
+// fixedSeeds returns how many seeds a test runs: the given number with -long, and otherwise a quarter of it. `make sim` runs other seeds.
 func fixedSeeds(all uint64) uint64 {
 	if *longFlag {
 		return all

@@ -58,7 +58,7 @@ func (w *world) arrived(q []raftMessage) (n int) {
 	return n
 }
 
-// These are the kinds of zone fault. opZoneFault takes one of them as its argument c.
+// These are the kinds of zone fault. The operation opZoneFault carries the kind in its third argument, c.
 const (
 	zoneKilled = iota
 	zoneCutOff

@@ -18,14 +18,14 @@ import (
 // controlModel can predict each answer from the rules in docs/guides/control.md.
 
 const (
-	// fillerRepos is the number of extra repositories whose only purpose is to slow down a walk. They are in the same
-	// partition as the tested repository, and sort before it.
+	// fillerRepos is the number of extra repositories that slow down a purge or seek, which visits repositories in
+	// the order of their names. They are in the same partition as the tested repository, and sort before it.
 	fillerRepos = 3000
-	// episodeTime limits the duration of an episode. It is also the lease duration, so that no lease expires during an episode.
+	// episodeTime limits one series of random operations (an episode). Leases last equally long, so that none expires during the series.
 	episodeTime = 3 * time.Minute
 )
 
-// controlLoop runs one episode after another. Each episode uses a new group and a new repository.
+// controlLoop runs one series of random operations after another, each on a new group and a new repository.
 func (u *randomUser) controlLoop(rng *rand.Rand, a account) {
 	w := u.newJSONClient(rng).as(a)
 	defer w.deleteNamespace()
@@ -38,8 +38,8 @@ func (u *randomUser) controlLoop(rng *rand.Rand, a account) {
 	}
 }
 
-// fillPartition publishes to the filler repositories. It returns a function that generates more repository names
-// in the same partition, or nil after an error.
+// fillPartition creates thousands of repositories in one partition, so that a purge or seek there takes a while.
+// It returns a function that generates more repository names in that partition, or nil after an error.
 func (u *randomUser) fillPartition(a account) (nextName func(prefix string) string) {
 	c, _, err := u.dialTo(u.cluster.addresses(), a)
 	if err == nil {
@@ -68,7 +68,7 @@ func (u *randomUser) fillPartition(a account) (nextName func(prefix string) stri
 	return nextName
 }
 
-// episode is a series of random operations on one lane.
+// episode is a series of random operations on one repository and one consumer group.
 type episode struct {
 	controlModel
 	script
@@ -78,7 +78,7 @@ type episode struct {
 }
 
 func (e *episode) run() {
-	// With this filter, a walk must visit the filler repositories, but the group receives none of their packets.
+	// "f*" makes a purge or seek visit all the "filler-" repositories, while "!fi*" keeps their packets away from the group.
 	settings := map[string]any{"name": e.group, "order_policy": e.policy, "start": "latest", "repos": []string{"f*", "!fi*", e.repo}}
 	e.deleteGroups()
 	e.do("POST", "/v1/groups", settings, &struct{}{})
@@ -181,7 +181,8 @@ func (e *episode) redrive() {
 	e.endDeadLetters(action == "redrive", time.Now())
 }
 
-// The control method sends a seek, a count or a purge request. It does not wait afterwards, so that the next operations run while the walk is in progress.
+// The control method sends a seek, a count or a purge request. It usually returns at once, so that the next
+// operations run while the seek or purge is still in progress.
 func (e *episode) control() {
 	now, head := e.separate(), e.head
 	if to := pick(e.w.rng, now, pick(e.w.rng, e.times...)); chance(e.w.rng, 2) {

@@ -18,7 +18,6 @@ type controlModel struct {
 	leased, blocked bool // whether the first waiting packet is leased, and whether it blocks the lane
 }
 
-// controlledPacket holds a sent packet and the packet's latest outcome.
 type controlledPacket struct {
 	id         string
 	seq        uint64
@@ -30,7 +29,8 @@ type controlledPacket struct {
 	push       // used only by pushLane
 }
 
-// mayName reports whether an answer gives an acceptable cause for the packet's removal. If two operations have removed the packet, either is acceptable.
+// mayName reports whether an answer gives an acceptable cause for the packet's removal. A packet that was
+// discarded, and also purged or skipped by a seek, may have either cause.
 func (p *controlledPacket) mayName(got, want string) bool {
 	return got == want || want == "discarded" && got != "" && got == p.markedBy
 }
@@ -107,8 +107,8 @@ func (m *controlModel) endDeadLetters(redrive bool, now time.Time) {
 	m.dead = nil
 }
 
-// skipBefore removes the packets that arrived before the given time. If a packet was redriven in
-// place after that time, it is kept. It moves to the end of the lane if other packets are removed.
+// skipBefore removes the waiting packets that arrived before the given time. It keeps a dead letter that was
+// redriven after that time. That packet moves to the end of the queue if other packets are removed.
 func (m *controlModel) skipBefore(at time.Time, cause string) {
 	n := 0
 	for n < len(m.waiting) && m.waiting[n].arrivedAt.Before(at) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// If a test run has at least seedsForAllEffects seeds, every listed effect must occur in it.
+// When at least seedsForAllEffects seeds run, each event in the list below must occur at least once.
 const seedsForAllEffects = 20
 
 // effects lists the events that must occur during the random runs. Otherwise the checks for these events would pass without testing anything.

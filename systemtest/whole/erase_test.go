@@ -26,8 +26,8 @@ func newSecret(rng *rand.Rand) string {
 	return string(b)
 }
 
-// erase erases the leased packet if that packet is erasable, and otherwise a random packet from any episode. It checks
-// that no disk still contains the packet's secret, and then ends the episode.
+// erase erases a packet that contains a secret text: the leased packet if it has one, and otherwise a random
+// one. It checks that no disk still contains the secret, and then ends the current series of operations.
 func (e *pushEpisode) erase() {
 	if e.ended || len(e.erasable) == 0 {
 		return

@@ -86,7 +86,7 @@ func (a *ledger) recordReceipt(p *sentPacket, r client.Receipt) {
 	a.recordSequence(p, r.Sequence)
 }
 
-// recordSequence is like recordReceipt, but the caller must hold a.mu.
+// recordSequence records the sequence that a packet was given, and checks that it is unique and never changes. The caller holds a.mu.
 func (a *ledger) recordSequence(p *sentPacket, sequence uint64) {
 	at := packetKey{p.repo(), sequence}
 	switch other := a.bySequence[at]; {
@@ -151,7 +151,7 @@ type groupLedger struct {
 	resumes  timeline
 	stopping timeline // the periods in which StopSuperseded may have been on
 
-	// Only featureLoop uses these fields during the run. The finish method uses them afterwards.
+	// These fields need no lock: one goroutine (featureLoop) uses them during the run, and the final checks read them afterwards.
 	limits      []limits
 	endStopping func()
 
@@ -276,7 +276,8 @@ func (g *groupLedger) begin(ctx context.Context, worker string, lease time.Durat
 	return r
 }
 
-// recordLease computes when a call's lease was granted. It uses the lease's first call, because later calls may see a renewed expiry time.
+// recordLease computes when the lease of a handler call was granted, as its expiry time minus its length. It
+// takes the expiry time from the lease's first handler call, because later calls may see a renewed lease.
 func (g *groupLedger) recordLease(r *handlerCall, length time.Duration) {
 	key := leaseKey{r.d.RepoID, r.d.LeaseToken}
 	first := cmp.Or(g.leases[key], r)

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// The limits in docs/guides/budgets.md apply at the time of a lease's grant. The test knows only that this time lies between
-// handlerCall.leasedFrom and handlerCall.begun. So a call counts for a time window only if the window contains both times.
+// A group's limits apply at the moment when a lease is granted (docs/guides/budgets.md). The test cannot see that moment; it knows
+// only an earliest time and the start of the handler call. So a call counts for a time window only if the window contains both times.
 
 // limits holds a group's limits, and the period in which they certainly applied. 0 means no limit.
 type limits struct {
@@ -21,13 +21,14 @@ type limits struct {
 }
 
 const (
-	// spreadTime is how long the other partitions may take to learn of a hold or a lowered limit.
+	// spreadTime is how long the other partitions may take to learn that a worker has paused the group, or that a limit was lowered.
 	spreadTime = time.Second
 	// hugeCost is a packet cost that exceeds every budget in these tests.
 	hugeCost = 1000
 )
 
-// featureLoop changes a group's limits and newest-only settings, and ends its holds. No other task makes these changes, so their order is known.
+// featureLoop changes a group's limits and superseding settings at random, and resumes the group if a worker has
+// paused it. No other goroutine makes these changes, so their order is known.
 func (u *randomUser) featureLoop(rng *rand.Rand, g *groupLedger) {
 	w := u.newJSONClient(rng)
 	for more := true; more; more = u.pause(rng, 30*time.Second) {
@@ -80,7 +81,7 @@ func (u *randomUser) checkLimits(g *groupLedger, l limits) {
 				packets, cost = packets+1, cost+int(r.packet.realCost())
 				window = append(window, r)
 			}
-			// Only an accepted settlement proves that the lease lasted as long as the call.
+			// Count a call as in flight only if its settlement was accepted. Otherwise its lease may have expired before the call ended.
 			if !r.answered.IsZero() && !r.begun.After(first.begun) && r.ended.After(first.begun) {
 				inFlight++
 			}
@@ -109,7 +110,7 @@ func (l limits) String() string {
 	return fmt.Sprintf("%d packets and a cost of %d in %v, and %d in flight, since %v", l.rate, l.budget, l.period, l.inFlight, l.from)
 }
 
-// checkHolds checks that nothing was leased during a hold. The caller holds g.mu.
+// checkHolds checks that no packet was leased while a worker had paused the group (client.HoldGroup). The caller holds g.mu.
 func (u *randomUser) checkHolds(g *groupLedger) {
 	for _, h := range g.calls {
 		if h.hold == 0 || h.answered.IsZero() {

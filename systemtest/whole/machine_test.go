@@ -64,7 +64,7 @@ func newCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, se
 	return newSecuredCluster(t, nodes, rng, logger, seed, &secrets{})
 }
 
-// newSecuredCluster is like newCluster, but the cluster uses keys and TLS.
+// newSecuredCluster starts a cluster that uses the given keys and TLS certificates, and waits until its nodes are ready.
 func newSecuredCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, seed config.Seed, s *secrets) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork(), secrets: s}

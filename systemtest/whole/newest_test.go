@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// byBranch contains a capital letter on purpose, because metadata names become lower case when they are sent as HTTP headers.
+// byBranch has a capital letter on purpose. It must still match metadata that was sent in HTTP headers, whose names become lower case.
 const byBranch = "meta:Branch"
 
 // newest holds a group's settings for superseding packets (docs/guides/newest.md).
@@ -56,8 +56,8 @@ func (w *jsonClient) setNewest(g *groupLedger, n newest) {
 	w.request("POST", "/v1/groups/"+g.name, n.settings(), &struct{}{})
 }
 
-// maySupersede reports whether the successor may replace p. The successor must be a newer push with
-// the same NewestBy value, or descend from such a push. The caller holds g.mu.
+// maySupersede reports whether a packet may replace p. Both must have the same value in the field that the group compares, such as the
+// branch, and the successor must be newer. A packet that a settlement published is as old as its first ancestor. The caller holds g.mu.
 func (g *groupLedger) maySupersede(successor, p *sentPacket) bool {
 	return successor != nil && successor.root().sequence > p.root().sequence && slices.ContainsFunc(g.settings.newest, func(n newest) bool {
 		return n.valueOf(&p.send) != "" && n.valueOf(&p.send) == n.valueOf(&successor.send)

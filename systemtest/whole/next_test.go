@@ -13,8 +13,8 @@ import (
 
 const (
 	stepKind = "deploy"
-	// stepsGroup receives only the packets that settlements publish, and processes them at the end of the run. This reveals
-	// all such packets, even if the other groups have dropped them.
+	// stepsGroup is a group that receives only the packets that settlements publish, and processes them at the end
+	// of the run. The test thus sees all such packets, even those that the other groups have superseded or dropped.
 	stepsGroup = "g-steps"
 )
 

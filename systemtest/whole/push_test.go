@@ -23,8 +23,8 @@ import (
 const (
 	pushDedupWindow = time.Minute
 	pushResultTTL   = 20 * time.Second
-	// questions is the repository name under which all episodes send their unordered packets. They share the name to
-	// test that a forgotten repository can be used again.
+	// questions is the repository name for all unordered packets. Reusing it tests that a packet can be sent again
+	// after the cluster has deleted all records of an earlier packet with the same name and id.
 	questions = "questions"
 )
 
@@ -51,7 +51,7 @@ type pushEpisode struct {
 	held, resumed bool
 }
 
-// pushLoop runs one episode after another. Each episode uses a new group and a new repository.
+// pushLoop runs one series of random operations after another, each on a new group and a new repository.
 func (u *randomUser) pushLoop(rng *rand.Rand, a account) {
 	w := u.newJSONClient(rng).as(a)
 	defer w.deleteNamespace()
@@ -163,7 +163,7 @@ func (e *pushEpisode) ask() {
 	e.send(s, age{})
 }
 
-// copy sends a packet as a mirror or `dead import` does. All mirrored packets have the same id, but different origins.
+// copy sends a packet as a mirror or `dead import` does. The mirrored packets share one id, but have different sequences at their source.
 func (e *pushEpisode) copy() {
 	s := e.newPacket("main")
 	if chance(e.w.rng, 2) {
@@ -198,7 +198,7 @@ func (e *pushEpisode) publish(s *client.Packet) (r client.Receipt) {
 	return r
 }
 
-// call runs one request with the Go client. Like script.do, it ends the episode if there is no answer.
+// call runs one request with the Go client. If the request fails or times out, it ends the current series of operations.
 func (e *pushEpisode) call(f func(context.Context) error) {
 	ctx, cancel := context.WithDeadline(context.Background(), e.end)
 	defer cancel()
@@ -210,7 +210,7 @@ func (e *pushEpisode) call(f func(context.Context) error) {
 	}
 }
 
-// send publishes a packet, and checks whether it is a duplicate. For a new push, the caller passes the zero value of age.
+// send publishes a packet, and checks that it is reported as a duplicate only when it should be. The age is zero unless the packet is a copy.
 func (e *pushEpisode) send(s client.Packet, a age) {
 	forgotten := s.Unordered && !s.IDByContent && e.isForgotten(wire.UnorderedRepo(s.RepoID, s.PacketID))
 	from := time.Now()
@@ -270,8 +270,8 @@ func (e *pushEpisode) accept(l *pushLane, s client.Packet, a age, at time.Time) 
 	return p
 }
 
-// supersede checks that the relay has superseded all outdated packets. A wrongly superseded packet is detected later,
-// when the worker does not get it.
+// supersede checks that the cluster has replaced every packet for which the model has a newer one. A packet that
+// was wrongly replaced is detected later, when the worker does not get it.
 func (e *pushEpisode) supersede() {
 	for _, l := range e.lanes {
 		leased, blocked := l.leased, l.blocked

@@ -7,24 +7,24 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// pushLane adds the rules of docs/guides/newest.md and docs/guides/unordered.md to controlModel.
+// pushLane models one repository's queue in a group, including superseding (docs/guides/newest.md) and unordered packets (unordered.md).
 type pushLane struct {
 	controlModel
 	repo string
 	byID map[string]*controlledPacket
 }
 
-// push holds the additional state that a pushLane needs for each packet.
+// push holds the model's state for superseding and deduplicating one packet.
 type push struct {
 	send      client.Packet
 	age       age
 	successor *controlledPacket
 	doneAt    time.Time
-	// This flag is set once a seek or a redrive may have requeued the packet. The packet can then have several outcomes at once.
+	// returned is set once a seek or a redrive may have queued the packet again. The node may then report its old or its new outcome.
 	returned bool
 }
 
-// age determines which of two packets is newer. It identifies the originally sent packet: the packet itself, or its root.
+// age orders packets for superseding. It is the sequence of the packet that was originally sent, from which this one was copied or derived.
 type age struct {
 	source string // the origin of a mirrored or imported packet; empty for other packets
 	seq    uint64
@@ -35,7 +35,7 @@ func (p *controlledPacket) isNewer(q *controlledPacket) bool {
 	return p.seq > q.seq && p.age == age{seq: p.seq} || p.age.source == q.age.source && p.age.seq > q.age.seq
 }
 
-// value returns the packet's NewestBy value. It returns "" for a packet that a redrive has moved to the end of the lane.
+// value returns the field by which packets supersede each other, such as the branch. It is "" if a redrive gave the packet a new sequence.
 func (q queuedPacket) value(n newest) string {
 	if q.seq != q.controlledPacket.seq {
 		return ""
@@ -90,8 +90,8 @@ func (l *pushLane) replaced(p *controlledPacket) (n uint64, oldest *controlledPa
 	return n, oldest
 }
 
-// The fail method updates the model after the first waiting packet has failed its last attempt. It returns false if the
-// packet is outdated, because such a packet does not become a dead letter.
+// The fail method updates the model after the first waiting packet has failed its last attempt. It returns false
+// if a newer packet is waiting to replace the failed packet, which then does not become a dead letter.
 func (l *pushLane) fail(n newest) bool {
 	head, policy := l.waiting[0], l.policy
 	if l.leased = false; l.successors(head, n) != nil {
@@ -109,8 +109,8 @@ func (l *pushLane) fail(n newest) bool {
 	return true
 }
 
-// reuse predicts what happens if p's content is sent again in the given period. It reports whether the node may treat
-// the new packet as a duplicate, and whether the node must do so.
+// reuse predicts the answer if a packet with p's content, and an id derived from that content, is sent between
+// the given times. It reports whether the node may treat the new packet as a duplicate of p, and whether it must.
 func (l *pushLane) reuse(p *controlledPacket, n newest, from, to time.Time) (may, must bool) {
 	later := l.packets[slices.Index(l.packets, p)+1:]
 	followed := !p.send.Unordered && n.valueOf(&p.send) != "" && slices.ContainsFunc(later, func(q *controlledPacket) bool {
@@ -118,8 +118,8 @@ func (l *pushLane) reuse(p *controlledPacket, n newest, from, to time.Time) (may
 	})
 	waits := slices.ContainsFunc(l.waiting, func(q queuedPacket) bool { return q.controlledPacket == p })
 	may = !followed && (waits || p.result != "" && from.Sub(p.doneAt) <= pushResultTTL)
-	// The new packet is certainly a duplicate only if no packet follows p. After the group's settings have changed, any
-	// later packet may prevent the deduplication.
+	// If p can be superseded, a duplicate is certain only while p is the newest packet. After a change of the
+	// group's settings, the node may take any later packet for a replacement of p, and accept p's content as new.
 	alone := n.valueOf(&p.send) == "" || l.head == p.seq
 	return may, may && alone && !p.returned && (waits || to.Sub(p.acceptedAt) < pushResultTTL-logTimeUnit)
 }

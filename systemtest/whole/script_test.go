@@ -27,7 +27,6 @@ func newScript(w *jsonClient, repo string, broken map[string]bool) script {
 	return script{w: w, group: "g-" + repo, repo: repo, broken: broken, end: time.Now().Add(episodeTime)}
 }
 
-// deleteGroups deletes the groups of earlier episodes.
 func (e *script) deleteGroups() {
 	var got struct{ Groups []struct{ Name string } }
 	e.do("GET", "/v1/groups", nil, &got)
@@ -36,7 +35,7 @@ func (e *script) deleteGroups() {
 	}
 }
 
-// The do method sends one request, and returns the response's status. If there is no answer, it ends the episode and returns 0.
+// The do method sends one request, and returns the response's status. If there is no answer, it ends the series of requests and returns 0.
 func (e *script) do(method, path string, body, out any, statuses ...int) int {
 	var b []byte
 	if body != nil {
@@ -68,8 +67,8 @@ func (e *script) note(format string, args ...any) {
 	e.history = append(e.history, fmt.Sprintf(format, args...))
 }
 
-// require ends the episode if ok is false. It reports each kind of failure only once, and the report lists
-// the episode's operations. The run continues, so that a frequent failure does not hide a rare failure.
+// require fails the test and ends the current series of requests if ok is false. It reports each kind of failure once, with
+// the requests that led to it. The run continues with the next series, so that a frequent failure does not hide a rare one.
 func (e *script) require(ok bool, format string, args ...any) {
 	if !ok && !e.ended && !e.broken[format] {
 		e.broken[format] = true
@@ -78,7 +77,7 @@ func (e *script) require(ok bool, format string, args ...any) {
 	e.ended = e.ended || !ok
 }
 
-// The separate method returns a time that lies strictly between all earlier operations and all later operations.
+// The separate method sleeps briefly before and after reading the clock, so that no operation happens at the returned time.
 func (e *script) separate() time.Time {
 	sleep(5 * time.Millisecond)
 	e.times = append(e.times, time.Now())

@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// A stopping node must close its stores even if leaving the gossip group uses up the rest of the drain timeout.
+// If a node cannot reach its peers to say that it is leaving, it uses up its shutdown timeout. It must still close its stores.
 func TestNodeClosesItsStoresAfterTheDrainTimeout(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(_ *testing.T, c *cluster) {
 		for i := range 20 {

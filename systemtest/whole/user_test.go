@@ -164,7 +164,7 @@ func (u *randomUser) dial(opts ...client.Option) (*client.Client, *networkCard, 
 	return u.dialTo(u.cluster.addresses(), u.team, opts...)
 }
 
-// dialTo is like dial, but takes the target addresses and the account.
+// dialTo connects a new client to the given addresses, with the account's key and namespace.
 func (u *randomUser) dialTo(targets string, a account, opts ...client.Option) (*client.Client, *networkCard, error) {
 	at := u.cluster.net.card(clientHost)
 	opts = append(opts, client.WithDialer(func(ctx context.Context, addr string) (net.Conn, error) { return at.dial(ctx, "tcp", addr) }))

@@ -16,7 +16,7 @@ var console = clients.Language{Name: "browser", Find: find}
 
 func TestMain(m *testing.M) { console.Main(m) }
 
-// find looks for Chromium as console/test/harness/browser.ts does.
+// find returns the console's environment if Chromium is installed: at the path in $CHROMIUM, or under one of its usual names in PATH.
 func find(ctx context.Context) (*clientenv.Env, error) {
 	if os.Getenv("CHROMIUM") != "" {
 		return clientenv.Console(ctx)

@@ -78,7 +78,6 @@ func (k kind) String() string {
 	return k.language + " " + k.version + map[bool]string{true: " HTTP", false: " stdio"}[k.overHTTP]
 }
 
-// driver is a running process that wraps an SDK's client.
 type driver struct {
 	cmd      *exec.Cmd
 	in       io.WriteCloser

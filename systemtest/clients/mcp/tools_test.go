@@ -54,7 +54,8 @@ func TestOfficialClients(t *testing.T) {
 	}
 }
 
-// cancelTake cancels a "take" call, using a client that keeps the cancelled request open. The call and its cancellation reach different nodes.
+// cancelTake lets a call of the tool "take" time out, so that the client cancels it but keeps the HTTP request open. The call
+// and its cancellation reach different nodes. The cancelled call must end, and must not take a packet that is sent later.
 func cancelTake(t *testing.T, c *cluster, key string) {
 	testkit.Must(c.admin.CreateGroup(t.Context(), "later", client.GroupSettings{Repos: []string{"later"}}))
 	d := c.start(t, kind{"TypeScript", "2025-11-25", true}, key)

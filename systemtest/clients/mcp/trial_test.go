@@ -39,8 +39,8 @@ const (
 	nodeKilled      mishap = "at work while a node is killed"
 )
 
-// fault is a scheduled mishap. It becomes due once the agents have taken fault.due pieces of work. It then affects the
-// next agent that takes a piece and uses the transport that fault.overHTTP selects.
+// fault is a planned failure of one agent. It is injected once the agents have taken `due` pieces of work in total. It hits the
+// next agent that takes a piece over the chosen transport: HTTP if overHTTP is set, and otherwise standard input and output.
 type fault struct {
 	mishap
 	overHTTP bool
@@ -68,7 +68,6 @@ func plannedFaults() (faults []fault) {
 	return faults
 }
 
-// trial is the state that all agents share.
 type trial struct {
 	*cluster
 	t        *testing.T
@@ -156,7 +155,7 @@ func (tr *trial) awaitResult(ctx context.Context, p piece) string {
 	}
 }
 
-// begin records that an agent has taken a piece of work. It returns the agent's new hold, and the mishap to inject, or "" if none is due.
+// begin records that an agent has taken a piece of work. It returns the record, and the failure to inject now, or "" if none is due.
 func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -173,8 +172,8 @@ func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	return h, m
 }
 
-// mustYield reports whether the agent must pause. It must pause while a fault is overdue for the agents of the other
-// transport. Otherwise it might take all remaining pieces of work, and that fault would never occur.
+// mustYield reports whether the agent must pause because the next fault is overdue and can only hit an agent with the
+// other transport. Without the pause, this agent might take all remaining work, and the fault would never be injected.
 func (tr *trial) mustYield(a *agent) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()

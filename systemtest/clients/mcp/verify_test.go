@@ -21,8 +21,8 @@ type hold struct {
 	piece
 	// name identifies the hold. The agent also submits it as the piece's result.
 	name string
-	// The period in which the agent certainly held the repository. It begins with the answer to "take", and ends at the
-	// start of the agent's last accepted call, or at the promised deadline.
+	// The agent certainly had exclusive use of the repository in this period. It begins with the answer to "take".
+	// It ends when the agent's last accepted call began, or at the lease deadline that the node had promised.
 	from, until time.Time
 	finish      finishState
 }
