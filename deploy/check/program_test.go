@@ -47,7 +47,8 @@ func TestProgramAcceptsTheArguments(t *testing.T) {
 	})
 }
 
-// Each value is given to all flags at once, because the chart and the node both report all wrong settings together.
+// The chart and the node must reject the same values for each flag. The test sets all flags to one value at
+// once, which works because both the chart and the node report every invalid setting, not just the first.
 func TestChartRefusesTheSettingsThatTheNodeCannotParse(t *testing.T) {
 	t.Parallel()
 	program := compileWaystation(t)

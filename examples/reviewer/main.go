@@ -32,7 +32,6 @@ func main() {
 	}
 }
 
-// work reviews pushes until the process is asked to stop.
 func work(addr string, r *reviewer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -26,7 +26,7 @@ type reviewer struct {
 	modelJudge, forgeJudge *provider.Judge
 }
 
-// handler returns the worker's handler. While the model or the Git server is down, the whole group receives no packets.
+// handler returns the worker's handler. If the model or the Git server is down, the handler pauses deliveries to all workers of the group.
 func (r *reviewer) handler() client.Handler {
 	r.modelJudge = &provider.Judge{HoldGroup: true, Grace: provider.DefaultGrace, Probe: r.probe}
 	r.forgeJudge = &provider.Judge{HoldGroup: true, Grace: provider.DefaultGrace}
@@ -49,8 +49,8 @@ func (r *reviewer) review(ctx context.Context, d *client.Delivery) error {
 	return r.modelJudge.Settle(ctx, d, began, failure)
 }
 
-// prompt builds the model's prompt for this push and the older pushes that it supersedes. The diff is truncated to fit
-// the packet's cost, because the group's budget has reserved only that many tokens.
+// prompt builds a prompt with the diff of this push and of the older, unreviewed pushes that it replaces. The packet's
+// cost is the number of tokens that are reserved for the review, so the diff is truncated to fit that number.
 func (r *reviewer) prompt(ctx context.Context, d *client.Delivery) (string, error) {
 	base, head := cmp.Or(d.SupersededMetadata["before"], d.Metadata["before"]), d.Metadata["after"]
 	question := fmt.Sprintf("Review the change to %s, branch %s, from %s to %s. Be brief.\n\n", d.RepoID, d.Metadata["branch"], base, head)

@@ -52,7 +52,6 @@ func TestTooManyRequestsHoldTheGroup(t *testing.T) {
 	})
 }
 
-// reviewOnce makes one attempt to review a push.
 func reviewOnce(t *testing.T, forge, model http.Handler) error {
 	f, m := httptest.NewServer(forge), httptest.NewServer(model)
 	defer f.Close()

@@ -27,7 +27,7 @@ type kubelet struct {
 	*kubernetes
 	api     *apiServer
 	running map[types.UID]*pod
-	// jobKeys maps each component to the name of the key secret that its latest pod used.
+	// jobKeys maps a component, such as "backup", to the name of the Kubernetes Secret from which its latest pod took its API key.
 	jobKeys map[string]string
 }
 
@@ -105,7 +105,7 @@ func (k *kubelet) schedule(object *corev1.Pod) {
 	k.publish(p)
 }
 
-// publish creates two files that are named after the pod: a script that replaces `kubectl exec`, and a link to the pod's log.
+// publish writes two files for the test's scripts: latest/POD runs a command inside the pod, and latest/POD.log links to the pod's log.
 func (k *kubelet) publish(p *pod) {
 	latest := filepath.Join(k.folder, "latest", p.name)
 	cmd := container(p.host, p.root, p.spec, check.Process{Env: check.Expand(&p.spec.Containers[0], p.name, p.host.ip.String()).Env})

@@ -52,7 +52,6 @@ type pod struct {
 	terminating atomic.Bool
 }
 
-// newKubernetes prepares the network and the secrets for a release.
 func newKubernetes(t *testing.T, folder string, o check.Options) *kubernetes {
 	o.Chart = "../../helm"
 	r, err := check.Render(o)
@@ -67,7 +66,6 @@ func newKubernetes(t *testing.T, folder string, o check.Options) *kubernetes {
 	return k
 }
 
-// addPods prepares the release's pods.
 func (k *kubernetes) addPods() {
 	spec := &k.set.Spec.Template.Spec
 	for i := range int(*k.set.Spec.Replicas) {
@@ -200,7 +198,7 @@ func (k *kubernetes) runHook() (string, error) {
 	return string(out), err
 }
 
-// createMonitorKey creates the key for the Helm hook. It retries until the cluster accepts the request.
+// createMonitorKey creates the API key that the chart's Helm hook uses. It retries until the cluster accepts the request.
 func (k *kubernetes) createMonitorKey() {
 	k.await("a key for the hook", func() bool {
 		name := "monitor-" + strings.ToLower(rand.Text()) // use a new name each time, because an attempt that timed out may have created its key

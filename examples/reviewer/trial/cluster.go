@@ -15,7 +15,6 @@ import (
 	"github.com/waystation/waystation/systemtest/production"
 )
 
-// cluster holds the trial's node and worker processes.
 type cluster struct {
 	dir     string
 	fleet   *production.Cluster

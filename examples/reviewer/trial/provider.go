@@ -132,7 +132,6 @@ func (o *observation) within(end time.Time, window time.Duration) (requests []re
 	return requests, tokens
 }
 
-// recordingWriter keeps a copy of a response's body.
 type recordingWriter struct {
 	http.ResponseWriter
 	body bytes.Buffer
