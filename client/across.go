@@ -10,18 +10,20 @@ import (
 	"time"
 )
 
-// AcrossHandler processes packets of different repositories together. It returns a slice with one error per packet,
-// or nil if all packets are done. Each error settles its packet, like the error of a [Handler]. If the second
-// result, err, is not nil, then every packet is settled with err instead. The handler may keep or change the batch.
+// AcrossHandler processes packets of different repositories together. It returns a slice with one
+// error per packet, or nil if all packets are done. A nil error settles its packet as done, and any
+// other error fails that packet. If the second result, err, is not nil, then every packet is
+// settled with err instead. The handler may keep or change the batch.
 //
 // ctx ends once the contexts of all packets have ended. After a panic the handler is called again with each half of the
 // batch, and so on. A packet is charged an attempt only if the handler panics on a batch that contains no other packet.
 type AcrossHandler func(ctx context.Context, batch []*Delivery) (each []error, err error)
 
-// WorkAcross is like [Client.Work], but passes a batch of packets to each handler call. The size argument limits the number of packets
-// in a batch. A batch has at most one packet of a repository, so each repository stays in order; see Packet.Unordered for requests that
-// need no order. A batch starts when it is full, or when the given wait time has passed since its first packet arrived. Leases are
-// renewed meanwhile. When ctx ends, the packets of a batch that has not started return to the relay, and are not charged an attempt.
+// WorkAcross runs a worker whose handler gets packets of several repositories in each call, at most size
+// packets. A batch has at most one packet of a repository, so each repository stays in order; see
+// Packet.Unordered for requests that need no order. A batch starts when it is full, or when the given wait
+// time has passed since its first packet arrived. Leases are renewed meanwhile. When ctx ends, the packets of
+// a batch that has not started return to the relay, and are not charged an attempt.
 //
 // The limits of [WithConcurrency] and [WithAdaptiveConcurrency] are numbers of batches, and the default is one batch.
 // All other options count packets. [WithPacketTimeout] includes the time that a packet waits for its batch to start.
@@ -47,8 +49,8 @@ func (c *Client) WorkAcross(ctx context.Context, group string, size int, wait ti
 // maxAcross limits the size of a batch, because each packet in it needs a goroutine.
 const maxAcross = 4096
 
-// batcher turns concurrent calls of a Handler into one call of an AcrossHandler. To the worker these calls look
-// like slow handlers, so its code for order, leases, timeouts and drains works unchanged. The first packet's
+// batcher combines concurrent calls for single packets into one call of the user's batch handler. The worker
+// sees only slow calls for single packets, so it needs no special code for batches. The first packet's
 // goroutine fills and runs the batch, and the other packets' goroutines wait for the result.
 type batcher struct {
 	ctx      context.Context // the context of Work
@@ -61,7 +63,6 @@ type batcher struct {
 	hold     atomic.Pointer[error] // the latest error from HoldGroup
 }
 
-// batchMember is one packet in a batcher.
 type batchMember struct {
 	ctx      context.Context
 	delivery *Delivery
@@ -70,7 +71,7 @@ type batchMember struct {
 	done     chan struct{}
 }
 
-// join is the worker's Handler. It adds d to a batch, and returns d's outcome.
+// join is the handler that the worker calls for each packet. It adds d to a batch, and returns d's outcome.
 func (b *batcher) join(ctx context.Context, d *Delivery) error {
 	m := &batchMember{ctx: ctx, delivery: d, hold: b.hold.Load(), err: errGoexit, done: make(chan struct{})}
 	due := time.Now().Add(b.wait)
@@ -142,7 +143,7 @@ func (b *batcher) fill(first *batchMember, due time.Time) []*batchMember {
 	return members
 }
 
-// run calls the handler for the members that may still start, and frees the batch's slot.
+// run calls the handler for the batch's packets that may still start, and then lets another batch run.
 func (b *batcher) run(members []*batchMember) {
 	free := sync.OnceFunc(func() { <-b.slots })
 	defer free()

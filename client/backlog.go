@@ -18,12 +18,12 @@ type Backlog struct {
 	Paused   bool   // the group gets no new leases
 	Counting bool   // a seek or a purge is under way, so the numbers may still change
 
-	// Debounced counts the packets that are delayed because their repository waits for GroupSettings.Debounce.
+	// Debounced counts the packets that wait until no more similar packets arrive (GroupSettings.Debounce).
 	Debounced uint64
 	// LimitedBy names the limit that stops the delivery of ready packets: "held", "rate_limit", "budget" or
 	// "max_in_flight". It is empty if no limit is reached.
 	LimitedBy string
-	// HeldUntil is the time at which the group's hold ends (see [HoldGroup]). It is zero if the group is not held.
+	// HeldUntil is the end of a pause that a handler has requested with [HoldGroup], or zero if there is none.
 	HeldUntil time.Time
 }
 

@@ -24,17 +24,17 @@ type CircuitBreaker struct {
 	// errors count as successes. By default all errors count except those from [Dead], which blame
 	// the packet and not the service.
 	IsFailure func(err error) bool
-	// Ignore is optional. It selects the handler errors that count neither as a failure nor as a success. If a trial
-	// packet ends with such an error, the next packet is tried at once.
+	// Ignore is optional. It selects the handler errors that count neither as a failure nor as a success. If the
+	// trial packet after a pause ends with such an error, the next packet is tried at once.
 	Ignore func(err error) bool
 }
 
 // WithCircuitBreaker pauses the worker when its handler keeps failing. This takes load off a
 // service that is down, and keeps packets from using up their attempts.
 //
-// While the breaker is open, the worker requests no packets. Once its running handlers have returned,
-// it returns the packets that it holds, and none is charged an attempt. After the rest period it takes
-// one packet. If that trial packet succeeds, the worker ramps up as with [WithSlowStart]. Failed trials
+// While the breaker is open, the worker requests no packets. Once its running handlers have returned, it
+// returns the packets that it holds, and none is charged an attempt. After b.Rest the breaker is half-open:
+// the worker takes one packet as a trial. If that succeeds, the worker gradually takes more. Failed trials
 // and the failures that open the breaker count as attempts, unless the handler returns [Uncharged].
 //
 // With [WithFallback] the worker continues instead, and passes packets straight to the fallback while

@@ -28,7 +28,7 @@ func (w *worker) pausedFor() time.Duration {
 	return w.breaker.openFor()
 }
 
-// breakerOpenMs returns the value for WorkRequest.breaker_open_ms. It is 0 for a draining worker, because that worker will not resume.
+// breakerOpenMs returns how long the breaker stays open, to report to the relay. It is 0 if the worker is stopping.
 func (w *worker) breakerOpenMs() uint32 {
 	if w.draining {
 		return 0

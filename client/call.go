@@ -23,7 +23,7 @@ const (
 	ResultDead ResultState = "dead"
 	// ResultCancelled means that the packet was cancelled or erased before the group had settled it.
 	ResultCancelled ResultState = "cancelled"
-	// ResultSuperseded means that a later packet has replaced this one: see GroupSettings.NewestBy.
+	// ResultSuperseded means that the packet was skipped, because a later packet has replaced it (GroupSettings.NewestBy).
 	ResultSuperseded ResultState = "superseded"
 )
 
@@ -48,7 +48,7 @@ type PacketResult struct {
 	Kept bool
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt time.Time
-	// Reason, Attempts and LastError explain a dead letter, as in [DeadLetter]. If State is [ResultCancelled]
+	// Reason, Attempts and LastError say why the group gave up on a dead letter. If State is [ResultCancelled]
 	// and the packet was removed from this group only, then Reason is "purged", "skipped" or "discarded".
 	Reason    string
 	Attempts  uint32
@@ -107,8 +107,7 @@ const maxWaitPerRequest = 20 * time.Second
 // If ctx ends first, the packet may or may not have been published. If it was published, a worker
 // still processes it. Repeat the call with the same PacketID, or use [Client.ResultID].
 //
-// Call sends no producer position, so its packet is not ordered with packets that [Client.Publish]
-// has in flight for the same repository.
+// The packet may overtake packets of the same repository that [Client.Publish] is still sending.
 func (c *Client) Call(ctx context.Context, p *Packet, group string) (*PacketResult, error) {
 	x, err := c.startCall(ctx, p, group, waitMs)
 	if err == nil && x.State == ResultPending {
@@ -155,7 +154,7 @@ func (c *Client) startCall(ctx context.Context, p *Packet, group string, wait fu
 	return x, nil
 }
 
-// awaitResult waits until the packet of a call is no longer pending. x is the result of startCall.
+// awaitResult waits until a published packet is no longer pending. x is its state just after publishing.
 func (c *Client) awaitResult(ctx context.Context, repo, group string, x *PacketResult) (*PacketResult, error) {
 	repo = x.storedRepo(repo)
 	err := c.invokeUntil(ctx, func(ctx context.Context, s waystationv1.WaystationClient) error {
@@ -178,7 +177,8 @@ func (x *PacketResult) storedRepo(repo string) string {
 	return repo
 }
 
-// withReceiptOf copies PacketID and ContentDiffers to x, because only the first answer of a call contains them. It returns x.
+// withReceiptOf copies PacketID and ContentDiffers from a call's first answer, as later answers
+// lack them. It returns x.
 func (x *PacketResult) withReceiptOf(first *PacketResult) *PacketResult {
 	x.PacketID, x.ContentDiffers = first.PacketID, first.ContentDiffers
 	return x

@@ -8,8 +8,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// CancelledError is the error of [Client.Call] when the packet is cancelled, or when a purge, a seek
-// or a discard removes it from the group. In the second case, the Reason field names the operation.
+// CancelledError is the error of [Client.Call] when the packet is cancelled. It is also the error when an
+// operator removes the packet from the group (by a purge, seek or discard). Reason then names the operation.
 type CancelledError struct{ PacketResult }
 
 // Error names the packet.
@@ -26,7 +26,7 @@ type Cancellation struct {
 	// Groups lists the groups that lost the packet. Leased lists those of them in which a worker
 	// had it, and may have processed it in part or in full.
 	Groups, Leased []string
-	// UnorderedRepoID is the name of the packet's own repository, if the packet is unordered.
+	// UnorderedRepoID is set for an unordered packet. It names the repository that was created for that packet alone.
 	UnorderedRepoID string
 }
 
@@ -44,18 +44,18 @@ func (c *Client) CancelID(ctx context.Context, repo, packetID string) (*Cancella
 	return c.cancelPacket(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID})
 }
 
-// CancelInGroup is like [Client.Cancel], but cancels the packet only for the given group.
+// CancelInGroup withdraws the packet with the given sequence from one group. Other groups still get it.
 func (c *Client) CancelInGroup(ctx context.Context, repo string, sequence uint64, group string) (*Cancellation, error) {
 	return c.cancelInGroup(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, Sequence: sequence, Group: group})
 }
 
-// CancelIDInGroup is like [Client.CancelID], but cancels the packet only for the given group.
+// CancelIDInGroup withdraws the packet with the given id from one group. Other groups still get it.
 func (c *Client) CancelIDInGroup(ctx context.Context, repo, packetID, group string) (*Cancellation, error) {
 	return c.cancelInGroup(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID, Group: group})
 }
 
-// cancelInGroup cancels a packet in one group. It fails if the group name is empty, or if an older
-// node would ignore the name. In both cases the request would cancel the packet for all groups.
+// cancelInGroup cancels a packet in one group. It sends nothing if the group name is empty, or if
+// an older node would ignore the name, because the packet would then be cancelled in all groups.
 func (c *Client) cancelInGroup(ctx context.Context, req *waystationv1.CancelPacketRequest) (*Cancellation, error) {
 	err := invalidArgument("group", "is empty: name a group, or use Cancel for all groups")
 	if req.GetGroup() != "" {

@@ -55,7 +55,7 @@ type Client struct {
 //
 // Dial does not block, and does not fail if the relay is down: connections are opened on demand.
 // Use [Client.WaitReady] to wait for a connection. However, if [WithProducer] is used, Dial blocks
-// until it has an epoch from the cluster, ctx ends, or three tries per target have failed.
+// until the cluster has registered the producer, ctx ends, or three tries per target have failed.
 //
 // ctx applies only to Dial itself, not to the returned client.
 func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) {
@@ -146,7 +146,7 @@ func (c *Client) WaitReady(ctx context.Context) error {
 	return c.connSets[0].waitReady(ctx, c.cfg.retry)
 }
 
-// unary calls one API method, such as waystationv1.WaystationClient.ListGroups, through Client.invoke.
+// unary calls one API method, and tries other nodes after a retriable error.
 func unary[Req, Resp any](
 	ctx context.Context, c *Client, method func(waystationv1.WaystationClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error), req *Req,
 ) (resp *Resp, err error) {

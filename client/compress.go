@@ -24,8 +24,8 @@ import (
 // uncompressed copy with the same packet id, Receipt.ContentDiffers is true.
 func WithCompression(minBytes int) Option { return func(c *config) { c.compressFrom = minBytes } }
 
-// newEncoder is not called until a client first compresses a packet, because an encoder takes several MiB.
-// Clients share no encoder, because its internal channel may be used only in the synctest bubble that created it.
+// newEncoder is not called until a client first compresses a packet, because an encoder takes several MiB. Clients
+// share no encoder, because it contains a channel, and tests under testing/synctest cannot share channels.
 func newEncoder() (*zstd.Encoder, error) {
 	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithLowerEncoderMem(true))
 }

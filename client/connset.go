@@ -28,8 +28,8 @@ import (
 // target, or a nearer node, and move to the next target after a failure. A publisher uses any of the
 // connections.
 //
-// Each connSet has its own connections, because all streams of one TCP connection contend for its
-// lock and its writer.
+// Sets do not share connections, because the streams of one TCP connection contend for its lock and
+// its writer.
 type connSet struct {
 	seeds []string // the addresses that were passed to Dial
 	opts  []grpc.DialOption
@@ -103,8 +103,8 @@ func dialOptions(cfg *config, pool *codec.Pool) []grpc.DialOption {
 			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 500 * time.Millisecond},
 			MinConnectTimeout: 2 * time.Second,
 		}),
-		// A node behind a network partition sends no TCP reset. The keepalive timeout closes the
-		// connection when sent data stays unacknowledged. Package nearby detects this sooner, but only if there is a second node.
+		// A node behind a network partition sends no TCP reset. The keepalive timeout closes the connection when sent data
+		// stays unacknowledged. The client's probes detect this sooner, but only if there is a second node.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 		grpc.WithDefaultCallOptions(
 			grpc.ForceCodecV2(codec.NewClient(pool)),

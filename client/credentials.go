@@ -43,8 +43,8 @@ func WithTLS(config *tls.Config) Option {
 	return withAccess(func(a *credential.Config) { *a = credential.Config{Key: a.Key, TLS: config} })
 }
 
-// WithTLSFiles combines [LoadTLS] and [WithTLS]. Unlike LoadTLS, it rereads caFile for each connection, so the
-// CA can be replaced without a restart.
+// WithTLSFiles turns TLS on, with the trusted CAs and the client certificate from PEM files (see [LoadTLS]).
+// The files are read again for each connection, so they can be replaced without a restart.
 func WithTLSFiles(caFile, certFile, keyFile string) Option {
 	return func(c *config) {
 		c.tlsErr, c.ownCredentials = c.access.LoadTLS(caFile, certFile, keyFile), false

@@ -49,14 +49,15 @@ type Delivery struct {
 	// FirstSequence is the sequence under which the packet was published. A redrive may change
 	// Sequence, but never FirstSequence. See [Delivery.Key].
 	FirstSequence uint64
-	// Cost is the sender's estimate from Packet.Cost. A cost of 0 counts as 1.
+	// Cost is the sender's estimate of how much of the group's budget the packet uses. A cost of 0 counts as 1.
 	Cost uint32
 	// Depth is 0 if a sender has published the packet. If [Delivery.Then] has published it, Depth is the depth of the parent packet plus 1.
 	Depth uint32
-	// Origin and Root have the same meaning as in [Packet].
+	// Origin names the original of a packet that a mirror has copied. Root names the packet that began
+	// a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE.
 	Origin, Root string
-	// Superseded is the number of earlier packets that this packet replaces (see
-	// GroupSettings.NewestBy). SupersededMetadata is the metadata of the oldest replaced packet.
+	// Superseded is the number of earlier waiting packets that were skipped in favour of this packet
+	// (see GroupSettings.NewestBy). SupersededMetadata is the metadata of the oldest of them.
 	Superseded         uint64
 	SupersededMetadata map[string]string
 
@@ -79,11 +80,12 @@ type reply struct {
 	next   [][]byte // the encoded packets from Delivery.Then
 }
 
-// discard drops the result and the next packets after a failure. It keeps the cost, because a failed attempt also uses the budget.
+// discard drops the result and the follow-up packets after a failure. The cost stays: a failed
+// attempt also uses the budget.
 func (r *reply) discard() { r.result, r.next = nil, nil }
 
-// BaseRepoID returns the RepoID that the sender gave. It differs from Delivery.RepoID only for an
-// unordered packet: see Packet.Unordered.
+// BaseRepoID returns the RepoID that the sender gave. For an unordered packet, Delivery.RepoID has
+// a suffix after that name. Otherwise the two are equal.
 func (d *Delivery) BaseRepoID() string { return wire.BaseRepo(d.RepoID) }
 
 // SetCost reports how much of the group's budget the attempt has really used. The cost counts even

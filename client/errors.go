@@ -50,9 +50,9 @@ var (
 	// ErrLeaseLost is the cause of a handler's context when its lease is lost. Another worker may
 	// already have the packet.
 	ErrLeaseLost = errors.New("lease lost")
-	// ErrLeaseRevoked means that a cancel, seek, purge or GroupSettings.StopSuperseded has ended a
-	// handler's lease. The cause of the handler's context then wraps this error, which in turn wraps
-	// ErrLeaseLost. The attempt does not count.
+	// ErrLeaseRevoked means that the relay has ended a handler's lease early, because the packet was
+	// cancelled, replaced by a newer packet, or removed by a seek or purge. The cause of the handler's
+	// context then wraps this error, which wraps ErrLeaseLost. The attempt does not count.
 	ErrLeaseRevoked = fmt.Errorf("%w: revoked", ErrLeaseLost)
 	// ErrDrainTimeout is the cause of a handler's context when Work is ending and the handler did
 	// not return within [WithDrainTimeout]. The packet returns to the relay and is not charged an

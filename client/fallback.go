@@ -55,11 +55,13 @@ func (r *fallbackResult) encode() []byte {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-// maxPostponed limits the size of worker.postponed, because an entry stays there if another worker finishes the packet.
+// maxPostponed limits how many packets are remembered as due for the fallback. Those that another
+// worker finishes are never removed.
 const maxPostponed = 10_000
 
-// postponeFallback defers the fallback to d's next attempt if the failed handler has written live output, because only
-// a new lease restarts the output. It returns the error that ends this attempt, or nil if the fallback can run now.
+// postponeFallback defers the fallback to d's next attempt if the failed handler has written live
+// output. The fallback must start with empty output, which needs a new lease. It returns the error
+// that ends this attempt, or nil if the fallback can run now.
 func (w *worker) postponeFallback(d *Delivery, err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

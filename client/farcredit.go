@@ -2,12 +2,14 @@ package client
 
 import "time"
 
-// A worker's credit limits how many packets it receives per round trip to the leader. The default credit suits a local
-// network, so a distant worker raises its credit. If its handlers are slow, the limit in readahead.go still applies.
+// A worker's credit is how many packets it may hold, so it finishes at most that many per round
+// trip to the leader. The default suits a local network, so a distant worker raises its credit. It
+// still takes no more packets than its handlers can start soon.
 const (
-	// A leader counts as far if the round trip takes at least minFarRoundTrip. On a local network, a settlement takes less time, including its fsync.
+	// minFarRoundTrip is the round trip from which the credit is raised. A settlement on a local
+	// network is faster, even with its fsync.
 	minFarRoundTrip = 40 * time.Millisecond
-	// usualRoundTrip is the round trip for which the default credit is enough.
+	// usualRoundTrip is the longest round trip at which the default credit keeps the handlers busy.
 	usualRoundTrip = 5 * time.Millisecond
 	// maxFarCredit and maxFarBytes limit how far a distant worker may raise its credit.
 	maxFarCredit = 4096

@@ -11,14 +11,14 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// featureLevels remembers that the cluster has reached wire.LevelCostly. A lower level is not remembered,
-// because the cluster may be updated at any time.
+// featureLevels remembers that the cluster is new enough for unordered packets, follow-up packets and group
+// limits. A negative answer is not remembered, because the cluster may be updated at any time.
 type featureLevels struct {
 	supported atomic.Bool // all nodes support the level; the cluster switches to it when a sender first needs it
 	inUse     atomic.Bool
 }
 
-// checkSupport returns an error if a node would ignore a field of p.
+// checkSupport returns an error if p uses a field that an older node in the cluster would silently ignore.
 func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 	switch {
 	case p.Unordered:
@@ -29,13 +29,14 @@ func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 	return nil
 }
 
-// requireSupport returns an error unless all nodes support wire.LevelCostly. It blocks to ask the relay, unless
-// an earlier call has confirmed the support.
+// requireSupport returns an error unless all nodes are new enough for the feature. It blocks to ask
+// the relay, unless an earlier call has confirmed the support.
 func (c *Client) requireSupport(ctx context.Context, feature string) error {
 	return c.requireLevel(ctx, &c.levels.supported, feature, "update all nodes")
 }
 
-// requireInUse returns an error unless the cluster already runs at wire.LevelCostly. Workers need this check, because they never raise the level.
+// requireInUse returns an error unless the cluster has already switched the feature on. A sender's
+// first use of a feature switches it on, but a worker's does not.
 func (c *Client) requireInUse(ctx context.Context, feature string) error {
 	return c.requireLevel(ctx, &c.levels.inUse, feature, "update all nodes, then run `waystation upgrade`")
 }

@@ -10,8 +10,8 @@ import (
 
 // OutputEvent is one step of a packet's live output. Exactly one of Start, Data, Truncated and Outcome is set.
 type OutputEvent struct {
-	// Attempt is the number of the attempt that wrote the output, or 0 if there is no output. After
-	// an uncharged attempt, the next attempt has the same number.
+	// Attempt is the number of the attempt that wrote the output, or 0 if there is no output. If an
+	// attempt does not count against the limit, the next attempt has the same number.
 	Attempt uint32
 	// Start is true when a new attempt's output begins. The caller should then discard the data of earlier attempts.
 	Start bool
@@ -29,29 +29,31 @@ type OutputEvent struct {
 // ends with the packet's outcome. Each byte arrives once, even if a node or leader fails. A slow caller
 // delays nobody, but may miss the rest of an attempt's output once the next attempt has started.
 //
-// An error ends the iteration. The error is the cause of ctx, or it has the code [CodeNotFound] in the same cases as in [Client.Result].
+// An error ends the iteration. The error is the cause of ctx, or it has the code [CodeNotFound] if
+// the packet is unknown or no longer stored.
 func (c *Client) Follow(ctx context.Context, repo string, sequence uint64, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
 		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, Sequence: sequence, Group: group}, yield)
 	}
 }
 
-// FollowID is like [Client.Follow], but finds the packet by its id.
+// FollowID iterates over the live output of the packet with the given id, and ends with its outcome.
 func (c *Client) FollowID(ctx context.Context, repo, packetID, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
 		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, PacketId: packetID, Group: group}, yield)
 	}
 }
 
-// FollowOf is like [Client.Follow], but accepts a packet id or a sequence as text, as [Client.ResultOf] does.
+// FollowOf iterates over a packet's live output. The packet argument is tried as a packet id, and
+// then as a sequence (see [Client.ResultOf]).
 func (c *Client) FollowOf(ctx context.Context, repo, packet, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
 		c.follow(ctx, &waystationv1.ReadOutputRequest{RepoId: repo, PacketId: packet, OrSequence: true, Group: group}, yield)
 	}
 }
 
-// FollowCall publishes p as [Client.Call] does, and then follows it as [Client.Follow] does. p is
-// published each time a loop over the returned iterator begins.
+// FollowCall publishes p, iterates over the live output that the group's worker writes, and ends
+// with the outcome. p is published each time a loop over the returned iterator begins.
 func (c *Client) FollowCall(ctx context.Context, p *Packet, group string) iter.Seq2[OutputEvent, error] {
 	return func(yield func(OutputEvent, error) bool) {
 		first, err := c.startCall(ctx, p, group, func(context.Context) uint32 { return 1 }) // wait only 1 ms; 0 would select the default of 30 s

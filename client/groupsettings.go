@@ -60,16 +60,18 @@ type GroupSettings struct {
 	// that includes, everything is included. Each list has at most 64 patterns, and cannot be changed
 	// later.
 	Repos, Kinds []string
-	// While Paused is true, the group gets no new leases. Packets still arrive for the group, and
-	// open leases can be settled. Setting Paused to false also ends a hold: see [HoldGroup].
+	// While Paused is true, the group gets no new leases. Packets still arrive for the group, and open leases
+	// can be settled. Setting Paused to false also ends a pause that a handler requested with [HoldGroup].
 	Paused *bool
-	// NewestBy is "repo", "kind" or "meta:NAME". A waiting packet is superseded when a later packet of its
-	// repository has the same value for that property. If NewestBy is empty, every packet is delivered.
+	// NewestBy names a property of packets: "repo", "kind" or "meta:NAME". A waiting packet is skipped
+	// (superseded) when a later packet of its repository has the same value for that property. If
+	// NewestBy is empty, every packet is delivered.
 	NewestBy *string
-	// If a packet has a NewestBy value, it is delayed until no packet with the same value has arrived for the duration
-	// Debounce. DebounceMax limits the total delay if such packets keep arriving. Both are at most 24 h; 0 turns them off.
+	// Debounce delays a packet until, for this long, no further packet has arrived that would replace
+	// it under NewestBy. DebounceMax limits the total delay. Both are at most 24 h; 0 turns them off.
 	Debounce, DebounceMax *time.Duration
-	// If StopSuperseded is true, a packet can be superseded even while it is in flight. Its handler is then stopped with [ErrLeaseRevoked].
+	// If StopSuperseded is true, a newer packet also replaces one that is being handled. The handler
+	// is stopped with [ErrLeaseRevoked].
 	StopSuperseded *bool
 	// Budget limits the total cost (see Packet.Cost) of the packets delivered to the group within any BudgetPeriod.
 	// MaxInFlight limits the packets that all workers hold together. For both, 0 means no limit.

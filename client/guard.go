@@ -35,8 +35,8 @@ func WithPacketTimeout(d time.Duration) WorkOption {
 // error and h's result. Otherwise the handler's error settles the packet, with h's error appended
 // to its text. If the FallbackResult would exceed the size limit, only h's result is stored.
 //
-// If the handler has written to [Delivery.Output], readers must see a new attempt. The packet is then
-// retried without being charged an attempt. It goes straight to h when this worker gets it again.
+// If the handler has written to [Delivery.Output], h must start with empty output, which needs a new attempt. So the
+// packet is retried without counting an attempt, and goes straight to h when this worker gets it again.
 func WithFallback(h Handler) WorkOption {
 	return func(c *workConfig) { c.fallback = h }
 }

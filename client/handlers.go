@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/fifo"
 )
 
-// runQueue holds the lanes that wait for a handler, and marks them as runnable.
+// runQueue holds the repositories whose leased packets wait for a free handler.
 type runQueue struct{ fifo.Queue[*leasedLane] }
 
 func (q *runQueue) push(l *leasedLane) {

@@ -18,8 +18,8 @@ func (e *holdError) Unwrap() error { return e.error }
 // [WithCircuitBreaker] ignores the error, because the hold already pauses all workers.
 // [WithFallback] treats the error like any other, so the group is not held if the fallback succeeds.
 //
-// Until the cluster is upgraded to a version that supports holds, HoldGroup is like [Uncharged] with
-// [RetryAfter]. It has no effect on an error from [Dead].
+// If the cluster is too old to pause a group, only this packet is retried after the delay, without
+// counting an attempt. HoldGroup has no effect on an error from [Dead].
 func HoldGroup(err error, delay time.Duration) error {
 	if err == nil {
 		err = errors.New("the group is held")
@@ -29,12 +29,13 @@ func HoldGroup(err error, delay time.Duration) error {
 
 func holdsGroup(err error) bool { return errors.As(err, new(*holdError)) && !IsDead(err) }
 
-// holdSpreadTime is how long a worker releases new deliveries after it has requested a hold. Other partitions
-// may have granted them before learning of the hold. The worker does not do this for the whole hold, because an
-// older relay ignores holds and would deliver the same packets again and again.
+// holdSpreadTime is how long a worker gives new packets back after it has asked to pause the group,
+// because other partitions learn of the pause late. It is shorter than the pause, because an older
+// relay does not pause, and would deliver the same packets again and again.
 const holdSpreadTime = 250 * time.Millisecond
 
-// onHold marks the packets that are queued or still in transit, so that no handler starts them. runLane releases these packets.
+// onHold runs when a handler pauses the group. It marks queued and arriving packets to be given
+// back instead of started.
 func (w *worker) onHold(delay time.Duration) {
 	if delay <= 0 || delay > holdSpreadTime {
 		delay = holdSpreadTime

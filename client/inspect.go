@@ -24,8 +24,8 @@ type StoredPacket struct {
 // PacketState is a packet's state in one consumer group.
 type PacketState struct {
 	Group string
-	// State is "waiting", "leased", "done", "dead", "cancelled" or "superseded". A group that filters by kind can also report
-	// "passed". This means that the content is deleted, so it is unknown whether the group settled the packet or filtered it out.
+	// State is "waiting", "leased", "done", "dead", "cancelled" or "superseded". It is "passed" if the group filters by
+	// kind and the packet is already deleted. The group has then either settled the packet or filtered it out.
 	State     string
 	Attempts  uint32
 	Reason    string
@@ -41,7 +41,8 @@ type PacketInfo struct {
 	Packet   *StoredPacket
 	Sequence uint64
 	Groups   []PacketState
-	// UnorderedRepoID is the packet's own repository, if the id belongs to an unordered packet. Sequence then refers to that repository.
+	// UnorderedRepoID is set for an unordered packet. It names the repository that was created for
+	// that packet alone, and Sequence refers to that repository.
 	UnorderedRepoID string
 }
 

@@ -43,8 +43,8 @@ func TestNothingStartsAfterTheLeaseEvenIfTheTimerIsLate(t *testing.T) {
 	}
 }
 
-// A worker finishes the first packets of a grant while a renewal is unanswered. The next packet arrives late.
-// The answer to the old renewal follows, and must not count as proof that the lease is still valid.
+// A worker finishes a lease's first packet while a renewal is unanswered. The lease's next packet arrives
+// after the expiry, followed by the answer to the old renewal. That answer must not let the packet start.
 func TestOldRenewalDoesNotConfirmALateDelivery(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		w := s.worker()

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// leaseLedger tracks what a worker holds: leases, their deliveries, and unanswered settlements. The
-// entry node and the partition leader track the same leases; the documentation of package
-// actors/delivery explains why each keeps its own ledger.
+// leaseLedger tracks what a worker holds: leases, their deliveries, and unanswered settlements. A
+// grant is one lease with its packets. The worker's node and the partition leader track the same
+// leases; package actors/delivery explains why.
 //
 // The ledger has no goroutine, clock or IO. Times are durations on the caller's monotonic clock. It
 // enforces the worker's rules for order and leases (see "Leases and settlement" in
@@ -152,8 +152,8 @@ const (
 // maxEndedGrants limits the size of leaseLedger.endedGrants.
 const maxEndedGrants = 1 << 16
 
-// leaseMargin is how much earlier a lease ends here than at the relay. The relay reports its times in whole
-// milliseconds, so the estimate of a delivery's age may be too small by almost that much.
+// leaseMargin ends a lease slightly earlier in the worker than at the relay. The relay reports whole
+// milliseconds, so the worker's estimate of the lease's start can be almost that much too late.
 const leaseMargin = time.Millisecond
 
 func newLeaseLedger() *leaseLedger {
@@ -380,7 +380,6 @@ func (ld *leaseLedger) expire(now time.Duration) {
 	}
 }
 
-// expireIfDue calls ld.expire, but only if a lease may have expired.
 func (ld *leaseLedger) expireIfDue(now time.Duration) {
 	if ld.earliestExpiry != 0 && now >= ld.earliestExpiry {
 		ld.expire(now)
@@ -408,8 +407,8 @@ func (ld *leaseLedger) onReconnect(now time.Duration) {
 	}
 }
 
-// dropIfUnused removes and recycles l if it has no deliveries, settlements or unanswered renewals. It waits for
-// renewals because a recreated lane could mistake an old answer for the answer to its own renewal.
+// dropIfUnused removes and recycles l if it has no deliveries, settlements or unanswered renewals. If l were
+// removed earlier, an old renewal's answer could be mistaken for that of the repository's next renewal.
 func (ld *leaseLedger) dropIfUnused(l *leasedLane) {
 	if ld.lanes[l.repo] != l {
 		return // already removed

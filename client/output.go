@@ -61,8 +61,8 @@ func (d *Delivery) ensureOutput() {
 type outputWriter struct {
 	wakeup chan struct{}
 
-	// worker.mu guards this channel. The channel is closed when the sender goroutine ends. It is reset to
-	// nil after each handler call, because a BatchHandler may get the packet again and continue its output.
+	// sent is closed when the sender goroutine ends. It is reset to nil after each handler call,
+	// because a BatchHandler may get the packet again and continue its output. worker.mu guards it.
 	sent  chan struct{}
 	abort context.CancelCauseFunc
 
@@ -91,7 +91,7 @@ func (o *outputWriter) setOpen(open bool) {
 	cadence.Wake(o.wakeup)
 }
 
-// next removes the bytes that the relay has stored from the buffer, and returns the next bytes to send. The argument is the number of bytes to remove.
+// next drops the given number of confirmed bytes from the buffer, and returns the next bytes to send.
 func (o *outputWriter) next(stored int) (data []byte, offset uint64, open bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -93,8 +93,8 @@ type Packet struct {
 	// and Metadata. PacketID must then be empty. A repeated [Client.Call] is answered from the stored
 	// result. [WithCompression] does not compress such a packet, so that all senders get the same id.
 	IDByContent bool
-	// Origin and Root are for programs that copy packets between clusters, as a mirror does. They correspond
-	// to the fields with the same names in waystationv1.CodePacket. Other senders leave them empty.
+	// Origin and Root are only for programs that copy packets between clusters. Origin names the original packet, and Root
+	// the packet that began a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE.
 	Origin, Root string
 }
 
@@ -111,7 +111,7 @@ func (p *Packet) copyTo(f *wire.PacketFields) {
 	}
 }
 
-// proto converts a checked packet to its protobuf message, without a position. It encodes and decodes the
+// proto converts a checked packet to its protobuf message, without the producer's number. It encodes and decodes the
 // fields, so the message matches what a publish sends. The content and the metadata are shared with p.
 func (p *Packet) proto() *waystationv1.CodePacket {
 	var f wire.PacketFields
@@ -133,7 +133,6 @@ func packetFrom(p *waystationv1.CodePacket) Packet {
 	}
 }
 
-// The limits of a packet's fields.
 const (
 	maxRepoID      = 512
 	maxContent     = 8 << 20
@@ -219,8 +218,8 @@ type Receipt struct {
 	// state in each.
 	DeadGroup    string
 	DeadSequence uint64
-	// Withdrawn is set if the already stored packet was cancelled or erased, or taken from a group
-	// by a purge, a seek or a discard. Sending a duplicate does not restore the packet. The first
-	// word of Withdrawn names the cause, and the rest says how to send the packet as a new one.
+	// Withdrawn is set if this is a duplicate of a packet that was cancelled, erased or removed from a
+	// group. Sending a duplicate does not restore the packet. The first word of Withdrawn names the
+	// cause, and the rest says how to send the packet as a new one.
 	Withdrawn string
 }

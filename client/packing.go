@@ -9,15 +9,16 @@ import (
 	"github.com/waystation/waystation/internal/protocol/codec"
 )
 
-// A node's first response says whether the node accepts packed (compressed) packets. If the first frame has at
-// least largeFrameBytes, the sender waits up to maxPackingWait for that response. Otherwise a program that sends
-// one large file would never compress it. The wait is cheap, because such a frame needs several round trips anyway.
+// A node's first response says whether the node accepts packed (compressed) packets. If the first frame has at least
+// largeFrameBytes, the sender waits up to maxPackingWait for that response. Otherwise a program that sends one large
+// file would never compress it. The wait costs little, because so much data needs several round trips anyway.
 const (
 	largeFrameBytes = 64 << 10
 	maxPackingWait  = 250 * time.Millisecond
 )
 
-// packingSupport records whether a node accepts packed packets. A publish stream's receiver sets it, and the sender reads it.
+// packingSupport records whether a node accepts compressed packets. A stream's receiver sets it,
+// and its sender reads it.
 type packingSupport struct {
 	once    sync.Once
 	known   chan struct{} // closed once packingSupport.accepts is set
@@ -25,7 +26,7 @@ type packingSupport struct {
 	waited  bool // the sender has already waited for the first response; only the sender uses this field
 }
 
-// learn records whether the stream's node accepts packed packets. It is called after each response.
+// learn records whether the stream's node accepts compressed packets. It is called after each response.
 func (p *packingSupport) learn(stream grpc.ClientStream) {
 	p.once.Do(func() {
 		p.accepts = codec.ServerAcceptsPacked(stream)
@@ -33,7 +34,7 @@ func (p *packingSupport) learn(stream grpc.ClientStream) {
 	})
 }
 
-// accepted reports whether a frame of the given size may be packed. It blocks at most once.
+// accepted reports whether to compress a frame. For the first large frame, it waits briefly for the node's answer.
 func (p *packingSupport) accepted(frameBytes int, broken <-chan struct{}) bool {
 	if frameBytes >= largeFrameBytes && !p.waited {
 		p.waited = true

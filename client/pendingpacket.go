@@ -58,7 +58,6 @@ func (pkt *pendingPacket) cloneCallerData() {
 	pkt.fields.Metadata = maps.Clone(pkt.fields.Metadata)
 }
 
-// receipt builds a Receipt from the relay's result for an accepted packet.
 func (pkt *pendingPacket) receipt(r *streamResult) Receipt {
 	out := r.receipt(pkt.lane.repo, pkt.fields.PacketID)
 	if pkt.fields.Unordered {

@@ -24,8 +24,8 @@ var errEarlierPacketFailed = errors.New("an earlier packet of the batch was not 
 // packet and continue in order. With [WithoutPosition], later packets may be accepted. The same is
 // true if the refused packet or a later packet has Packet.Unordered.
 //
-// It retries temporary failures until ctx ends. Packets without a receipt may then have been
-// accepted, as with [Client.Publish].
+// It retries temporary failures until ctx ends. Packets without a receipt may or may not have been
+// accepted then.
 func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt, error) {
 	events, packets := make([]*openEvent, len(packets)), slices.Clone(packets)
 	for i, p := range packets {

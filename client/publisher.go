@@ -143,8 +143,8 @@ func newPublisher(c *Client, cs *connSet, turn int) *publisher {
 	}
 }
 
-// push appends a packet to its lane. The caller must have reserved space for the packet in the
-// publish window. The hash argument is hashtable.HashString of the lane's name.
+// push appends a packet to its repository's queue (lane). The caller must already have counted the packet
+// against the limit on unconfirmed packets. The hash argument is hashtable.HashString of the lane's name.
 func (p *publisher) push(pkt *pendingPacket, hash uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -66,7 +66,7 @@ func (c *Client) newPublishEvent(ctx context.Context, p *Packet) (*openEvent, *P
 	return e, p
 }
 
-// reportPublished completes e and passes it to the Tracer and OnPublished. e may be nil.
+// reportPublished records the outcome in e, and passes e to the user's tracer and observer. e may be nil.
 func (c *Client) reportPublished(e *openEvent, r Receipt, err error) {
 	if e == nil {
 		return

@@ -15,8 +15,8 @@ import (
 // disconnected node never answers. After that it resends, and the positions let the relay recognise
 // the packets that it already accepted.
 
-// A lane waits for answers from its old node before it switches to another node. This wait is
-// limited to switchTimeout plus two round trips. A healthy node answers much sooner.
+// Before a repository's packets go to a new leader, the client waits for the old node's outstanding
+// answers. It waits at most switchTimeout plus two round trips. A healthy node answers much sooner.
 const switchTimeout = 150 * time.Millisecond
 
 // updateLeaderMap adopts the client's current leader map and reroutes the lanes.
@@ -34,7 +34,8 @@ func (p *publisher) updateLeaderMap() {
 	p.wakeSupervisor()
 }
 
-// updateShunned uses the latest probes to decide which nodes should not forward packets. If that set of nodes has changed, it reroutes the lanes.
+// updateShunned marks the nodes that probes have found distant or not ready, so that they do not
+// forward packets. After a change, it chooses each repository's node again.
 func (p *publisher) updateShunned() {
 	changed := false
 	for _, s := range p.streams {

@@ -33,8 +33,8 @@ const (
 	lossyBytesPerRoundTrip = 16 << 10
 )
 
-// patience returns how long to wait for an answer from addr: failoverTimeout plus the network time for a request
-// of the given size.
+// patience returns how long to wait for an answer from addr: a fixed timeout plus the network time
+// for the request's size.
 func (c *Client) patience(addr string, bytes int) time.Duration {
 	return c.cfg.failoverTimeout + time.Duration(4+bytes/lossyBytesPerRoundTrip)*c.nodes.RoundTrip(addr)
 }

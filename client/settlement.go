@@ -34,8 +34,8 @@ type settlement struct {
 	event      *WorkEvent // reported when the answer arrives; may be nil
 }
 
-// settleCall appends the settlements of a finished handler call to dst. An interrupted packet is released, but
-// still counts against the group's limits.
+// settleCall appends the settlements of a finished handler call to dst. A packet that was interrupted by the
+// worker's stop is given back without counting an attempt. It still counts against the group's limits.
 func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCall, err error) []settlement {
 	started := false
 	if w.interrupted(ctx, err) {
@@ -97,8 +97,8 @@ func (s *settlement) appendTo(b []byte, repo string) []byte {
 	return wire.AppendSettlement(b, &f)
 }
 
-// failIfNextRefused turns s into a failure if the relay has permanently refused the packets from Delivery.Then. It reports
-// whether it changed s. The delivery is still leased after such a refusal, and the failure records the cause for its dead letter.
+// failIfNextRefused turns s into a failure if the relay has permanently refused the packets from
+// Delivery.Then. It reports whether it changed s. The failure lets a later dead letter show the cause.
 func (s *settlement) failIfNextRefused(refusal *Error) bool {
 	if s.next == nil || refusal == nil || refusal.Code != CodeInvalidArgument && refusal.Code != CodePermissionDenied {
 		return false
@@ -112,8 +112,9 @@ func (s *settlement) failIfNextRefused(refusal *Error) bool {
 	return true
 }
 
-// checkResult rejects a packet whose result is too large, or whose chain of next packets is too deep. A retry would fail in
-// the same way. The relay also checks the depth, but its answer would arrive after the lease's following packet has started.
+// checkResult makes a packet a dead letter if its result is too large, or its chain of follow-up
+// packets is too long. A retry would fail in the same way. The relay checks the chain too, but its
+// refusal would arrive after the lease's next packet has started.
 func checkResult(d *Delivery) error {
 	if d.next != nil && d.Depth >= wire.MaxDepth {
 		return Dead(fmt.Errorf("a packet of depth %d cannot have next packets: check that the chain does not feed itself", d.Depth))

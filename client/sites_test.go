@@ -221,7 +221,7 @@ func TestWorkerStaysThroughADelayOrItsOwnOutage(t *testing.T) {
 	})
 }
 
-// A full queue on the client's own link delays the answers of all nodes alike.
+// The client's own link is congested, so all nodes answer equally late. The worker must not switch nodes.
 func TestWorkerStaysWhileItsOwnLinkIsCongested(t *testing.T) {
 	withLinks(t, "a:1,b:1", map[string]time.Duration{}, func(t *testing.T, s *scriptedClient, l *links) {
 		go s.Work(t.Context(), "g", succeed)

@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Each unordered packet is a repository of its own, but one publishLane per packet would waste memory.
-// Instead the unordered packets of one partition share a lane, which assigns no positions. Every such
-// packet has an id, which makes a resend safe.
+// Each unordered packet is a repository of its own, but one send queue (lane) per packet would
+// waste memory. So the unordered packets of one partition share a lane, which does not number them.
+// The node recognizes a resend by the packet's id instead.
 
 // The lane for a partition's unordered packets is named unorderedLanePrefix plus the partition's
 // number. The prefix is invalid UTF-8, so it cannot collide with a repository's name.

@@ -23,7 +23,6 @@ func sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-// wrapf puts a text in front of an error. It returns nil if err is nil.
 func wrapf(err error, format string, args ...any) error {
 	if err == nil {
 		return nil

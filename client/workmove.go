@@ -12,7 +12,8 @@ var (
 	errNoRenewal  = &Error{Code: CodeUnavailable, Message: "the node does not get a lease renewed: it may be cut off from the leader"}
 )
 
-// reopensAtOnce reports whether the worker should open a new stream at once. This is the case if the old stream ended without a failure of its node.
+// reopensAtOnce reports whether to open the next stream without a back-off, because the old
+// stream's node has not failed.
 func reopensAtOnce(err error) bool {
 	return errors.Is(err, errBreakerDrained) || errors.Is(err, errDrainCanceled) || errors.Is(err, errBetterNode)
 }

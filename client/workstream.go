@@ -76,8 +76,8 @@ func (w *worker) runStream() (ready bool, err error) {
 	return ready, fromStatus(w.c.ctx, recvErr)
 }
 
-// onStreamOpened resets the per-stream state. It returns the initial credit, and how long the circuit breaker stays
-// open. If it returns drain == true, the relay should only redeliver the leases that the worker already holds.
+// onStreamOpened resets the per-stream state. It returns how many packets to ask for, and how long the circuit breaker
+// stays open. If it returns drain == true, the relay should only redeliver the leases that the worker already holds.
 func (w *worker) onStreamOpened() (credit uint32, drain bool, breakerOpenMs uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// ZonesInfo is the result of [Client.Zones].
+// ZonesInfo lists a cluster's zones, and says whether the cluster would survive the loss of one.
 type ZonesInfo struct {
 	// Zones are sorted by name.
 	Zones []ZoneInfo

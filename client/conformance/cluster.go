@@ -15,9 +15,9 @@ import (
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// cluster consists of two scripted nodes, and has one partition. By default the nodes accept packets in the order
-// of their positions, and confirm settlements and renewals. A script can override these answers with rules. The
-// nodes deliver packets only when the script tells them to. A packet's content is its name in the script.
+// cluster consists of two scripted nodes, and has one partition. By default the nodes accept packets in the order in
+// which the client numbered them, and confirm settlements and renewals. A script can override these answers with rules.
+// The nodes deliver packets only when the script tells them to. A packet's content is its name in the script.
 type cluster struct {
 	events *eventLog
 	nodes  []*node
@@ -60,7 +60,6 @@ func startCluster(t *testing.T, events *eventLog) *cluster {
 	return c
 }
 
-// addresses returns the addresses of the first n nodes.
 func (c *cluster) addresses(n uint64, grpc bool) string {
 	var list []string
 	for _, node := range c.nodes[:n] {

@@ -19,7 +19,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// The test binary is also the driver of the Go client.
+// The test binary also serves as the program through which the scripts control the Go client.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 3 || os.Args[1] != "driver" {
 		testkit.Main(m)

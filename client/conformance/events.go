@@ -72,7 +72,7 @@ func (l *eventLog) allow(pattern words) {
 	l.allowed = append(l.allowed, pattern)
 }
 
-// await waits for an event that matches the pattern, and removes the oldest match from l.open. It fails early if the driver has exited.
+// await waits for an event that matches the pattern, and consumes the oldest match. It fails if the client has exited.
 func (l *eventLog) await(ctx context.Context, pattern words) error {
 	for {
 		switch found, exited := l.take(pattern); {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// farDelay is the delay of a far node's responses.
+// farDelay delays the responses of a node that the script has declared distant.
 const farDelay = 250 * time.Millisecond
 
 // link is the network between the client and one node.

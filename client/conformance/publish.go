@@ -56,7 +56,7 @@ func (c *cluster) routes(at *node) *pb.Routes {
 	}
 }
 
-// store accepts or refuses a packet, depending on its position: see "Order and deduplication" in docs/internals/replication.md.
+// store accepts a packet only if it has its producer's next number. A repeated number gets the original receipt.
 func (c *cluster) store(p *pb.CodePacket, details string) (*pb.Receipt, *pb.Error) {
 	repo, position := p.GetRepoId(), p.GetPosition()
 	key := [2]string{position.GetProducer(), repo}

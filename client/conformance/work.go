@@ -43,7 +43,6 @@ func (c *cluster) openStream(at *node, first *pb.WorkRequest) *workStream {
 	return s
 }
 
-// stream returns the stream with this number, or nil.
 func (c *cluster) stream(number int) *workStream {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -51,7 +51,7 @@ func AskedModel(resp *http.Response, request []byte) bool {
 // Anthropic's rate limits exclude them too.
 func (a *Answer) Tokens() uint32 { return wholeTokens(max(a.total, a.input+a.output) - a.free) }
 
-// UncachedTokens is like Tokens, but excludes the cache reads of all providers.
+// UncachedTokens returns the reported usage without the tokens that were read from the provider's prompt cache.
 func (a *Answer) UncachedTokens() uint32 {
 	return wholeTokens(max(a.total, a.input+a.output) - max(a.free, a.cached))
 }

@@ -34,7 +34,7 @@ func (s *stream) readAWS(from io.Reader) *Failure {
 		if s.inspect("", v) {
 			return reportedError("the stream reported an error", payload)
 		}
-		// Require a stop event only if the stream has sent a start event, because Bedrock's other services send neither event.
+		// A stream that has a start event must also have a stop event. Some of Bedrock's services send neither.
 		s.begun = s.begun || bytes.Contains(headers, []byte("messageStart")) || v["type"] == "message_start"
 		s.ended = s.ended || bytes.Contains(headers, []byte("messageStop")) || v["type"] == "message_stop"
 	}

@@ -43,11 +43,11 @@ type Failure struct {
 // RefusesPacket reports whether the response says that another attempt is useless.
 func (f *Failure) RefusesPacket() bool { return f.Cause == Rejected || f.Cause == TooLarge }
 
-// Send is like c.Do, but a POST reaches the service at most once. It modifies r. The returned
-// Failure does not include the URL, because a URL may contain a password.
+// Send performs the request, and makes sure that a POST reaches the service at most once. It
+// modifies r. The returned Failure does not include the URL, because a URL may contain a password.
 func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
-	// net/http resends a request with one of these headers if a reused connection drops and the body can be rewound. An
-	// empty body can always be rewound. In that case, write the header's name in lower case to hide it from net/http.
+	// If a reused connection drops, net/http resends a request that has one of these headers and a rewindable body.
+	// Clearing GetBody prevents that, except for an empty body. Then hide the header by writing its name in lower case.
 	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		if values, ok := r.Header[name]; ok {
 			if r.GetBody = nil; r.ContentLength == 0 {

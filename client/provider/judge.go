@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// DefaultGrace is the usual value of Judge.Grace.
+// DefaultGrace is the usual time for which failures of unclear origin do not count as a packet's attempts.
 const DefaultGrace = 10 * time.Minute
 
 const (
@@ -33,7 +33,7 @@ const (
 type Judge struct {
 	// If HoldGroup is true, the whole group is paused when the service is at fault: see [client.HoldGroup].
 	HoldGroup bool
-	// Grace is how long a packet's attempts stay uncharged while it is unclear whether the packet or the service is at fault.
+	// Grace is how long a packet's failures do not count as attempts, while it is unclear whether the service is at fault.
 	Grace time.Duration
 	// Probe is optional. It reports whether the service answers a test request that does not contain the packet. The
 	// Judge calls it before blaming a packet on weak evidence.
@@ -92,7 +92,7 @@ func (j *Judge) Settle(ctx context.Context, d *client.Delivery, began time.Time,
 	} else if p.failures > 1 {
 		err = &repeatedError{err}
 	}
-	// A request that times out or breaks off costs time and money, so the group must not spend all its time on retrying it.
+	// Timeouts and broken responses cost time and money. A packet that repeats them must not keep the whole group waiting.
 	wasteful := f.Cause == Unclear && f.Status == 0 && p.failures > 1
 	switch {
 	case why != "":
@@ -121,7 +121,8 @@ func (j *Judge) recordSuccess(d *client.Delivery, began time.Time) {
 	if began.After(j.succeededAt) {
 		j.succeededAt = began
 	}
-	// Keep the streaks that began after this request started, because a slow request may succeed during an outage.
+	// Forget only the series of failures that began before this request. A slow request may succeed
+	// after an outage has begun.
 	maps.DeleteFunc(j.streaks, func(_ string, s *streak) bool { return !began.Before(s.since) })
 	j.probeFailed = false
 }
@@ -141,8 +142,9 @@ func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *st
 	}
 	key, now := packetKey(d), time.Now()
 	p, again := j.failed[key]
-	// The service is unsteady if another packet has succeeded after the same kind of failure. Successes of other packets
-	// are then weak evidence against this packet: they count at most once, and not at all if the cause is Limited.
+	// If another packet has failed in the same way and then succeeded, the service is unsteady. Other
+	// packets' successes are then weak evidence that this packet is bad: they count at most once, and
+	// not at all after a rate limit or overload.
 	unsteady := j.recoveredAt[f.Cause].After(p.first)
 	if !again || p.cause != f.Cause && (p.cause == Limited || f.Cause == Limited) || unsteady && f.Cause == Limited {
 		p = failedPacket{first: now, last: now}
@@ -228,8 +230,8 @@ func (j *Judge) probe(ctx context.Context, f *Failure) (excuse string) {
 	return ""
 }
 
-// takeHold reports whether d's failure may hold the group. The same packet may not cause two holds in a row.
-// Otherwise a bad packet could fail the trial after every hold, and no other packet would ever be tried.
+// takeHold reports whether d's failure may pause the group. The same packet may not do so twice in a row.
+// Otherwise a bad packet could be tried first after every pause, fail again, and block the group for ever.
 func (j *Judge) takeHold(d *client.Delivery) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -242,8 +244,9 @@ type breakerExemptError struct{ error }
 
 func (e *breakerExemptError) Unwrap() error { return e.error }
 
-// CountsForBreaker reports whether a Judge's error should count towards opening the breaker. Use it as client.CircuitBreaker.IsFailure.
-// It returns false if the Judge still needs the outcomes of other packets, or if a hold already pauses the workers.
+// CountsForBreaker reports whether a Judge's error should count towards opening the breaker. Use it
+// as client.CircuitBreaker.IsFailure. It returns false if the Judge still needs the outcomes of
+// other packets, or has already paused the whole group.
 func CountsForBreaker(err error) bool {
 	return !client.IsDead(err) && !errors.As(err, new(*breakerExemptError))
 }
@@ -253,5 +256,5 @@ type repeatedError struct{ error }
 func (e *repeatedError) Unwrap() error { return e.error }
 
 // IsRepeated reports whether a Judge's error is for a packet that has failed before. Use it as
-// client.CircuitBreaker.Ignore, so that the same bad packets cannot fail every trial of the breaker.
+// client.CircuitBreaker.Ignore, so that retries of a few bad packets cannot reopen the breaker after every pause.
 func IsRepeated(err error) bool { return errors.As(err, new(*repeatedError)) }

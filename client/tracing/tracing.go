@@ -137,7 +137,8 @@ func fail(span trace.Span, errorType string, err error) {
 // text shortens s and makes it valid UTF-8, because one invalid string makes the export of a whole batch of spans fail.
 func text(s string) string { return excerpt.Of(s, maxTextBytes) }
 
-// The functions parse and format ignore the global propagator, because the nodes read only the W3C format.
+// parse and format always use the W3C format, whatever the program's global propagator is. The
+// nodes read no other format.
 func parse(traceparent string) trace.SpanContext {
 	return trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": traceparent}))
 }

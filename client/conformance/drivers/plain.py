@@ -25,7 +25,7 @@ def handle(packet):
 
 
 def read_commands(commands):
-    """Runs in a second thread, because work() handles SIGTERM only in the main thread."""
+    """Reads the commands in a second thread, because work() needs the main thread to handle SIGTERM."""
     for line in sys.stdin:
         match line.split():
             case ["finish", name, how]:

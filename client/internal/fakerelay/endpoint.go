@@ -13,7 +13,6 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// endpoint is a gRPC server on an in-memory listener.
 type endpoint struct {
 	waystationv1.UnimplementedWaystationServer
 

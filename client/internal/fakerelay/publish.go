@@ -112,7 +112,8 @@ func (r *Relay) accept(p *wire.Packet) (wire.ResultView, error) {
 	return v, nil
 }
 
-// decide applies the rules of "Order and deduplication" in docs/internals/replication.md.
+// decide accepts a numbered packet only if it has its producer's next number. A repeated number
+// gets the original receipt.
 func (r *Relay) decide(p *wire.Packet) wire.ResultView {
 	if !p.HasPosition {
 		return r.storeOrDeduplicate(p)

@@ -105,7 +105,7 @@ func (l *Lane[T]) nextKey() uint64 { return l.firstKey + uint64(l.packets.Len())
 
 func (l *Lane[T]) at(key uint64) *queuedPacket[T] { return &l.packets.Items()[key-l.firstKey] }
 
-// find returns the packet with the given key, or nil if that packet has left the lane.
+// find returns the packet with the given key, or nil if that packet is no longer queued.
 func (l *Lane[T]) find(key uint64) *queuedPacket[T] {
 	if packets := l.packets.Items(); key-l.firstKey < uint64(len(packets)) {
 		return &packets[key-l.firstKey]
@@ -224,7 +224,6 @@ func (l *Lane[T]) startResolving() {
 
 const maxIdleCapacity = 16 // an empty lane frees its queue if the capacity exceeds this
 
-// dropEnded removes ended packets from the head of the queue.
 func (l *Lane[T]) dropEnded() {
 	for l.packets.Len() > 0 && l.packets.Items()[0].state == ended {
 		l.packets.Pop()

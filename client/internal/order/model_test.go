@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// modelServer implements "Order and deduplication" of docs/internals/replication.md for one producer and
-// repository.
+// modelServer simulates a node for one producer and repository. It accepts packets only in the
+// order of their numbers, and recognizes repeated numbers.
 type modelServer struct {
 	known       bool
 	epoch, last uint64
