@@ -238,7 +238,7 @@ test("a long lane is paged, a limit is raised, and a parked repository is unpark
   await page.keyboard.press("Enter");
   await see(page.locator("[aria-current]"), "id-90");
 
-  // Fake a parked repository in the node's answer, because only a bug in the node can cause a real one.
+  // A node parks (stops) a repository whose processing keeps panicking. Only a bug can cause that, so fake it in the answer.
   await page.route("**/v1/repos/long?*", async (route) =>
     route.fulfill({ json: { ...(await node.api<object>("GET", "/v1/repos/long")), parked: true } }),
   );

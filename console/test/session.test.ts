@@ -121,7 +121,7 @@ test("a key with few rights is offered only what it may do", async (t) => {
 
 for (const keys of ["required", undefined] as const) {
   test(`a page of another origin cannot make the browser act, ${keys ? "with a console session" : "on a node without keys"}`, async (t) => {
-    // Use the default namespace, because a form cannot select another. Use no TLS, so that both pages count as the same site.
+    // The attacking form cannot set the namespace header, so use the default namespace. Without TLS, both pages count as one site.
     const target = await singleNode(t, { keys });
     await target.cli("group", "create", "victim");
     const page = await open(t, target, "#/groups");

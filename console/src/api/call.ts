@@ -24,7 +24,7 @@ export interface Options<N extends CallName> {
   /** The namespace of the call. The default is the namespace in the page's URL. */
   namespace?: string;
   signal?: AbortSignal;
-  /** In call(), the timeout covers the whole response. In request(), it covers only the wait for the headers. */
+  /** The timeout. For a JSON call it covers the whole response. For a stream or download it covers only the wait for the headers. */
   timeoutMs?: number;
 }
 
@@ -36,7 +36,7 @@ export function call<N extends CallName>(name: N, options: Options<N> = {}): Pro
   return exchange(name, options, async (response) => (response.status === 204 ? undefined : await response.json()) as Answer<N>);
 }
 
-/** Like call(), but the caller reads the response's body. Use it for streams and downloads. The signal also aborts that reading. */
+/** Makes a call and returns the unread response, for streams and downloads. The signal also aborts the reading of the body. */
 export function request<N extends CallName>(name: N, options: Options<N> = {}): Promise<Response> {
   return exchange(name, options, (response) => Promise.resolve(response));
 }

@@ -14,7 +14,7 @@ export function nodeNow(): number {
   return Date.now() + clockOffset;
 }
 
-/** Adjusts nodeNow to a response's Date header. sentAt is the browser's time when the request was sent. */
+/** Corrects the estimate of the node's clock from a response's Date header. sentAt is the browser's time of the request. */
 export function observeClock(header: string | null, sentAt: number): void {
   const stamped = Date.parse(header ?? "");
   if (Number.isNaN(stamped)) return;

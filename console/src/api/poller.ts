@@ -1,7 +1,7 @@
 import { ApiError, asError, hasCode } from "./errors";
 
 export interface PollState<T> {
-  /** The last answer. It is kept after a temporary error, and dropped after a refusal. */
+  /** The last answer. It is kept after a temporary error, and dropped after a permanent one. */
   data?: T;
   /** Why the last attempt failed. */
   error?: Error;

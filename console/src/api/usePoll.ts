@@ -8,7 +8,7 @@ export interface Poll<T> extends PollState<T> {
 
 type Load<T> = (signal: AbortSignal) => Promise<T>;
 
-/** Counts the calls of refreshAll. */
+/** Counts how often the page was told to reload its data after an action. */
 export const changes = new Store(0);
 
 /** Reloads the value of every usePoll on the page. An action calls this function after it has changed something. */

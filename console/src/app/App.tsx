@@ -20,7 +20,7 @@ export function App() {
 
 function Screen() {
   const current = useStore(session);
-  // Poll faster while the node is unreachable. Do not poll for a signed-out viewer, because each refusal is written to the audit.
+  // Poll faster while the node is unreachable. Do not poll when signed out, because each refused call is written to the audit log.
   const everyMs = useStore(away) ? 2000 : 15_000;
   // A 401 response to any call triggers an immediate session check.
   const check = usePoll(checkSession, [useStore(rejection)], current?.viewer ? everyMs : Infinity);

@@ -130,7 +130,7 @@ function AwayBanner() {
   );
 }
 
-/** Keeps the frame usable when a page has a bug. */
+/** An error boundary: if a page throws, the navigation around it stays usable. */
 function Boundary({ children }: { children: ComponentChildren }) {
   const [thrown, reset] = useErrorBoundary((error) => reportError(error)) as [unknown, () => void];
   if (thrown === undefined) return <>{children}</>;

@@ -5,7 +5,7 @@ import { navigate } from "../routes/location";
 export interface Column<Row> {
   title: string;
   cell: (row: Row) => ComponentChildren;
-  /** A "number" column is right-aligned. "name" and "prose" columns take the spare width. The other kinds hide their title. */
+  /** "number" is right-aligned. "name" and "prose" take the spare width. "actions" and "select" hide the column's title. */
   kind?: "number" | "name" | "prose" | "actions" | "select";
   /** If set, this is shown in the table header instead of the title. An example is a link that sorts the table. */
   head?: ComponentChildren;
@@ -68,7 +68,7 @@ interface PagerProps {
 
 /** Pagination links. The API's cursors only go forward, so users return to the previous page with the browser's Back button. */
 export function Pager({ cursor, next, rows, link }: PagerProps) {
-  // A list can shrink until it ends before this page. Showing the empty page would suggest that the whole list is empty.
+  // Go to the first page if the list has shrunk and ends before this one. An empty page would suggest that the whole list is empty.
   const pastTheEnd = Boolean(cursor) && !next && rows === 0;
   useEffect(() => {
     if (pastTheEnd) navigate(link(""), { replace: true });

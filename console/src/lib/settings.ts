@@ -85,7 +85,7 @@ export function changesOf(settings: Setting[], answer: object, texts: Texts, now
       body[name] = Object.fromEntries(pairs);
       flags[flag] = [...pairs].map((pair) => pair.join("="));
     } else if (zeros[kind] === "0" && /^\d+$/.test(text)) body[name] = Number(text);
-    // The next two flags use a syntax that the API does not accept, so their values are converted.
+    // The API does not accept the command line's forms "NAME=SHARE" (variant) and "-2h" (start), so convert them.
     else if (name === "variant" && text.includes("=")) [body.variant, body.variant_share] = splitPair(text);
     else if (name === "start" && /^-(\d+[smhd])+$/.test(text)) {
       body.start = new Date(now + parseDuration(text.replace(/(\d+)d/, (_, days: string) => `${24 * Number(days)}h`))).toISOString();

@@ -25,7 +25,7 @@ function decode(segment: string): string {
 
 export const place = new Store(parsePlace(""));
 
-/** Keeps the `place` store in sync with the address bar. */
+/** Parses the URL's fragment into the shared store, now and whenever it changes. */
 export function followLocation(): void {
   const read = () => place.set(parsePlace(location.hash));
   addEventListener("hashchange", read);

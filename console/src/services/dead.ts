@@ -12,7 +12,7 @@ export type Scope = { filter: Filter; letters?: undefined } | { letters: Letter[
 
 export interface Tally {
   count: number;
-  /** The error groups, largest first. If there are too many different errors, some dead letters are in no group. */
+  /** The dead letters grouped by error, largest group first. With too many different errors, some dead letters are in no group. */
   groups: ErrorGroup[];
   /** Pass this time in a filter to exclude the dead letters that were created after the count. It is empty before the first step. */
   until: string;
@@ -49,7 +49,7 @@ export function countStep(group: string, filter: Filter): Step<Tally> {
 
 export type Action = "redrive" | "discard" | "export";
 
-/** Returns the time of the newest dead letter. Filtering up to this time excludes packets that were redriven and have failed again. */
+/** Returns the time of the newest dead letter. A filter that ends there skips packets that are retried meanwhile and fail again. */
 function untilOf(letters: Letter[]): string | undefined {
   return letters.toSorted((a, b) => Date.parse(b.at ?? "") - Date.parse(a.at ?? ""))[0]?.at;
 }

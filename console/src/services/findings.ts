@@ -3,7 +3,7 @@ import { call, type Schemas } from "../api/call";
 export type Finding = Schemas["Finding"];
 export type Findings = Schemas["ListFindingsResponse"];
 
-/** Returns the worst findings of all namespaces that the viewer may access. */
+/** Returns the worst current problems in all namespaces that the viewer may access. */
 export function listFindings(limit: number, signal: AbortSignal) {
   return call("ListFindings", { query: { limit }, signal, namespace: "" });
 }

@@ -8,7 +8,7 @@ export type GroupHistory = Schemas["GetGroupHistoryResponse"];
 export const groupsOnPage = 50;
 
 function marked(group: Group, { unanswered = [] }: { unanswered?: number[] }): Group {
-  // Drop the rates if some partitions did not answer, because the rates date from before the outage.
+  // If some partitions did not answer, hide the rates: they were measured before the outage, and would look current.
   return unanswered.length > 0 ? { ...group, partial: true, flow: group.flow && { ...group.flow, rates: undefined } } : group;
 }
 

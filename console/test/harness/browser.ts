@@ -18,7 +18,7 @@ const disabledFeatures = [
   "WebUIOmniboxPopup,WebUIOmniboxAimPopup",
   // Start no renderer process in advance, and keep a tab's frame when it reloads.
   "SpareRendererForSitePerProcess,RenderDocument",
-  // This list overrides Playwright's list, so it must also disable the features that send requests or disturb tests.
+  // Chromium uses this list instead of Playwright's own. So also disable the features that send requests or disturb tests.
   "AimEnabled,MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PreconnectToSearch,HttpsUpgrades,HttpsFirstBalancedModeAutoEnable",
   "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,LensOverlay,PaintHolding,ThirdPartyStoragePartitioning",
 ];
@@ -80,9 +80,9 @@ export function setHidden(page: Page, hidden: boolean): Promise<void> {
 }
 
 /**
- * Loads the console at a link such as "#/groups". The test fails at its end if the page has logged an error,
- * broken the content security policy, opened an alert, or asked another origin for something.
- * Tests on the shared cluster take over each other's tabs. Any option other than a key gets a new browser profile.
+ * Loads the console at a link such as "#/groups". The test fails at its end if the page has logged an error, broken the
+ * content security policy, opened an alert, or asked another origin for something. On the shared cluster, it reuses an
+ * earlier test's tab. Any option other than a key gets a new browser profile.
  */
 export async function open(
   t: TestContext,
@@ -110,10 +110,10 @@ export async function open(
   const url = base + inNamespace(page, link);
   if (used) {
     if (used.key !== key) await page.context().clearCookies();
-    // goto() would keep the console's state, because only the fragment differs.
+    // Set the URL and reload. goto() would not reload, because only the fragment differs, so the old page's state would remain.
     await page.evaluate((next) => {
       history.replaceState(null, "", next);
-      // A late answer must not make the old page change the link again.
+      // Until the reload, the old page may still get a response and change the URL. Prevent that.
       history.replaceState = history.pushState = () => undefined;
     }, url);
     await page.reload();

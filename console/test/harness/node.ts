@@ -16,7 +16,7 @@ const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !n
 
 const certs = "waystation-certs";
 
-// Calls share a few connections. On a busy machine, dozens of TLS handshakes at once take longer than a node waits.
+// Calls share a few connections. On a busy machine, dozens of simultaneous TLS handshakes would exceed the node's timeout.
 const agent = new https.Agent({ keepAlive: true, timeout: 5000, maxSockets: 6 });
 
 const cleanups: (() => void)[] = [];
@@ -42,7 +42,7 @@ export class TestNode {
   ca: Buffer | undefined;
   /** The other nodes of the cluster. Only the first node has this list. */
   peers: TestNode[] = [];
-  /** True for the node that production() gives to one test after another. */
+  /** True if the node belongs to the cluster that tests reuse, one after another. */
   shared = false;
   /** The node's files, and the working folder of commands. */
   readonly folder = mkdtempSync(join(tmpdir(), "waystation-console-"));

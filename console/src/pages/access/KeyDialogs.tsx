@@ -16,7 +16,7 @@ function keyCommand(verb: string, { name, namespace }: Pick<Key, "name" | "names
 }
 
 const lifetimeHint = "From now, such as 90d, or never";
-// The command reads a provider's secret from a file, so that the secret stays out of the shell's history.
+// The command that the dialog shows reads the secret from a file, so that the secret stays out of the shell's history.
 const secretFlag = (secret: string) => ({ "secret-file": secret ? "secret.txt" : undefined });
 
 /** A dialog that creates a key. If `namespace` is empty, the key is valid for the whole cluster. */

@@ -29,7 +29,7 @@ export function Keys(props: ListProps) {
 
 function KeyList({ q, cluster, cursor }: ListProps) {
   const namespace = cluster ? "" : currentNamespace();
-  // The page does not poll this list, because each listing counts against the team's rate limit for changes.
+  // Do not poll. Listing keys counts against the same rate limit as administrative changes, so polling could block those.
   const query = { prefix: q.trim().toLowerCase(), cursor, limit: pageSize };
   const poll = usePoll((signal) => listKeys(namespace, query, signal), [namespace, q, cursor], Infinity);
   const actions = (

@@ -3,7 +3,7 @@ import { tiers, withTier, type Limit, type Texts } from "./limits";
 
 interface Props {
   limits: Limit[];
-  /** If set, the form also has a tier selector. `before` holds the form's initial values. */
+  /** If set, the form also offers tiers, which are presets of limits. `before` holds the form's initial values. */
   tier?: { before: Texts };
   texts: Texts;
   onChange: (texts: Texts) => void;

@@ -15,7 +15,7 @@ import { ListPager, pageSize, type ListProps } from "./lists";
 import { badPair, commandOf, definitionOf, formOf } from "./schedule";
 
 export function Schedules({ cursor }: ListProps) {
-  // Poll only once a minute, because no schedule runs more often and the audit counts each listing.
+  // Poll only once a minute. No schedule runs more often, and each listing is counted in the audit log.
   const poll = usePoll((signal) => listSchedules({ cursor, limit: pageSize }, signal), [cursor], 60_000);
   const create = (
     <ActionButton allowed={can("CreateSchedule")} look="primary" dialog={() => <ScheduleDialog />}>

@@ -74,7 +74,7 @@ export function textsOf(settings: Schemas["NamespaceSettings"] = {}): Texts {
   return texts;
 }
 
-/** Selects a tier and clears the rate fields, because explicit rates would override the tier's rates. */
+/** Selects a preset of limits (a tier). It clears the rate fields, because explicit rates would override the preset. */
 export function withTier(texts: Texts, tier: string | undefined): Texts {
   return { ...texts, ...Object.fromEntries(namespaceRates.map(({ field }) => [field, ""])), tier };
 }

@@ -33,10 +33,10 @@ export function worstFirst(partitions: Partition[]): Partition[] {
   return partitions.toSorted((a, b) => rank(a) - rank(b) || a.id - b.id);
 }
 
-/** Counts the partitions that have a replica on the node. Node.replicas alone is not enough, because it is 0 while the node is down. */
+/** Counts the partitions that have a replica on the node. The node's own count is not enough, because it is 0 while the node is down. */
 export function partitionsOn({ partitions }: Cluster, { id, replicas }: ClusterNode): number {
   const listed = partitions.filter(({ voters, learners }) => voters.includes(id) || learners.includes(id)).length;
-  // A partition without a leader lists no replicas.
+  // A partition without a leader lists no replicas, so `listed` may be too low. Then also use the node's own count.
   return partitions.every(({ leader }) => leader) ? listed : Math.max(listed, replicas);
 }
 

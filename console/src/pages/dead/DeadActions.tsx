@@ -34,7 +34,7 @@ interface Props {
   action: Action;
   group: string;
   scope: Scope;
-  /** The number of matching dead letters, if they are already counted. `filter.until` must then come from the same count. */
+  /** The number of matching dead letters, if already counted. The filter must then end at the time of that count. */
   counted?: number;
 }
 

@@ -165,7 +165,7 @@ function ErrorGroups({ group, filter, tally, finished }: { group: string; filter
           {
             title: "Actions",
             kind: "actions",
-            // The dialog counts again, because a row's count can be too low if there are very many different errors.
+            // Do not pass the row's count to the dialog. With very many different errors, some dead letters are missing from the rows.
             cell: ({ id, pattern, reason }) => (
               <DeadButton
                 action="redrive"

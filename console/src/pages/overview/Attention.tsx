@@ -22,7 +22,7 @@ export function Attention({ all }: { all: boolean }) {
   return <Loaded poll={poll}>{(answer) => <Verdict answer={answer} all={all} stale={poll.stale} />}</Loaded>;
 }
 
-/** Summarises the findings. Notices only describe deliberate choices, so they are collapsed, and "All is well" may still appear. */
+/** Summarises the cluster's problems. Notices only report deliberate settings, so they are collapsed and do not prevent "All is well". */
 function Verdict({ answer: { findings, total, unknown }, all, stale }: { answer: Findings; all: boolean; stale: boolean }) {
   const problems = findings.filter(({ severity }) => severity !== "notice");
   const notices = findings.length - problems.length;

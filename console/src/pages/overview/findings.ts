@@ -5,7 +5,7 @@ import { groupRoute } from "../../routes/groups";
 import { repositoryRoute } from "../../routes/repository";
 import type { Finding } from "../../services/findings";
 
-/** Returns the page on which the viewer can fix a finding. It links to dead letters only if the viewer may read them. */
+/** Returns the page on which the viewer can fix a reported problem. It links to dead letters only if the viewer may read them. */
 export function whereToMend(finding: Finding, readsDeadLetters: boolean): { label: string; href: string } {
   const { kind, namespace, group, repo_id: repo, node } = finding;
   if (repo) return { label: "Open repository", href: repositoryRoute.link({ repo, group }, namespace) };
@@ -15,7 +15,7 @@ export function whereToMend(finding: Finding, readsDeadLetters: boolean): { labe
   return { label: "Open cluster", href: clusterRoute.link({ node }) };
 }
 
-/** Returns the repository, group, namespace and node that a finding is about, as [kind, name] pairs. Empty names are skipped. */
+/** Returns the repository, group, namespace and node that a problem concerns, as [kind, name] pairs. Empty names are skipped. */
 export function subjectOf({ namespace, group, repo_id, node }: Finding): [kind: string, name: string][] {
   const parts = { repository: repo_id, group, namespace: namespace === "default" && (group || repo_id) ? "" : namespace, node };
   return Object.entries(parts).flatMap(([kind, name]): [string, string][] => (name ? [[kind, name]] : []));

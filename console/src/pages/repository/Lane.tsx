@@ -18,9 +18,9 @@ import { Why } from "./Why";
 
 const laneLifetimeMs = 10_000;
 
-/** Polls a lane. Reading a lane is expensive, so it is read less often while the repository's description is unchanged. */
+/** Polls one group's packets of a repository. That read is expensive, so it is cached briefly while the repository is unchanged. */
 function useLane({ repo, group, from, packet }: Params<typeof repositoryRoute>, about: Repository) {
-  // These values are in a ref, because changing an input of the poll would clear the displayed lane.
+  // These values are in a ref and not among the poll's inputs, because changing an input would clear the displayed packets.
   const latest = useRef({ packet, about });
   latest.current = { packet, about };
   const kept = useRef<{ key: string; at: number; lane: Lane }>(undefined);

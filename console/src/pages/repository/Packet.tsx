@@ -29,7 +29,7 @@ const wholePreviewBytes = 8 << 20;
 const formLink = (form: string) => repositoryRoute.with({ form });
 
 interface Props extends Params<typeof repositoryRoute>, PacketRef {
-  /** The packet's state, if the packet is on the displayed page of the lane. */
+  /** The packet's state, if the packet is on the displayed page of the list. */
   listed: LanePacket | undefined;
 }
 

@@ -25,7 +25,7 @@ export function RepositoryPage(params: Params<typeof repositoryRoute>) {
   const { repo, group } = params;
   const poll = usePoll((signal) => call("GetRepository", { path: { repo }, query: { group }, signal }), [repo, group]);
   const about = poll.data;
-  // If the URL names no group, choose the group whose lane most needs attention.
+  // If the URL names no group, choose the group that has the most urgent problem with this repository.
   const chosen = group ? undefined : mostUrgent(about?.groups ?? [], nodeNow())?.group;
   useLayoutEffect(() => {
     if (chosen) repositoryRoute.set({ group: chosen });

@@ -22,7 +22,7 @@ interface Props {
   next: string | undefined;
 }
 
-/** Maps each reason to two labels: one for the time in `status.since`, and one for the time in `status.until`. */
+/** For each status, the labels of its start time and its end time. */
 const timeWords: Record<string, [string, string]> = {
   leased: ["leased", "lease ends"],
   backoff: ["last failure", "next attempt"],

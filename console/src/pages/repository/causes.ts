@@ -98,7 +98,7 @@ export function causeOf(reason: string): Cause {
 
 const longLeaseMs = 15 * 60_000;
 
-/** Returns the reason to display for a lane. If a packet has failed, the reason stays "failing" even while the packet is retried. */
+/** Returns why a group's next packet waits. After a failure, the reason stays "failing" even while the packet is retried. */
 export function reasonOf({ status, attempts }: GroupCursor, now: number): string {
   const reason = status?.reason ?? "unknown";
   const failures = reason === "leased" ? attempts - 1 : ["ready", "workers_busy"].includes(reason) ? attempts : 0;
@@ -106,7 +106,7 @@ export function reasonOf({ status, attempts }: GroupCursor, now: number): string
   return reason === "leased" && now - Date.parse(status?.since ?? "") > longLeaseMs ? "long_lease" : reason;
 }
 
-/** Returns the group whose lane most needs attention. */
+/** Returns the group that has the most urgent problem with the repository. */
 export function mostUrgent(groups: GroupCursor[], now: number): GroupCursor | undefined {
   const order = [...causes.keys()];
   return groups.toSorted((a, b) => order.indexOf(reasonOf(a, now)) - order.indexOf(reasonOf(b, now)))[0];
