@@ -46,7 +46,7 @@ func (m *Machine) flushAgeIndex() {
 	}
 }
 
-// ageID distinguishes age index records with the same time. Usually it is an entry's index and the record's number in that entry.
+// ageID makes keys in the index of packet ages unique. Usually it is a raft entry's index and a counter within that entry.
 type ageID struct {
 	index uint64
 	n     uint32

@@ -93,7 +93,7 @@ func (b *repoPublish) markMatchedLanes() error {
 	return nil
 }
 
-// countArrivals moves g.Arrived to m.state.FilteredArrivals, because g is discarded when its namespace is packed.
+// countArrivals moves a group's count of new packets to the partition's state, because g may be dropped from memory when it is idle.
 func (m *Machine) countArrivals(g *state.Group) {
 	if g.Arrived == 0 {
 		return

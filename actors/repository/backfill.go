@@ -142,7 +142,7 @@ func (m *Machine) countPriority(g *state.Group, r *state.Repo, l *state.Lane, li
 	}
 }
 
-// reindexLanes makes maintenance index all of a group's lanes again, after a change of their ready times.
+// reindexLanes starts a background pass that rebuilds a group's index of ready lanes, after a setting has changed when lanes are ready.
 func (m *Machine) reindexLanes(g *state.Group) {
 	switch {
 	case g.IsDormant():

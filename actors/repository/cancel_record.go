@@ -53,7 +53,7 @@ func (m *Machine) rememberDropped(r *state.Repo, seq Seq, acceptedMs int64) {
 	m.writeCancelRecord(r, seq, &c)
 }
 
-// rememberDroppedCopy calls rememberDropped for a dead letter or redriven packet, unless the original is still stored for new groups.
+// rememberDroppedCopy records that a dead letter or redriven packet was deleted with its group, unless the original is still stored.
 func (m *Machine) rememberDroppedCopy(name []byte, p *record.Packet) error {
 	if !m.state.LevelCombined() || m.state.Namespace(namespace.Of(name)) == nil {
 		return nil

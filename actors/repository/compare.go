@@ -7,18 +7,19 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// A publish command compares only its own packets. So a packet has no record.Valued if it was already waiting when NewestBy was
-// set, or if a seek queued it again. A comparison is the walk that visits these packets: the leader reads their payloads, and
-// each step carries their values. A comparison also follows a purge, because no packet is superseded while a purge is pending.
+// In a group with NewestBy, a packet replaces older waiting packets with the same value in that field. A publish records the values of its
+// own packets only. A "comparison" is a background pass for the rest: packets that waited before NewestBy was set, or that a seek queued
+// again. The leader reads their payloads, and proposes the values. A comparison also follows a purge, because no packet is superseded while
+// a purge is pending.
 
-// startCompare queues a comparison of the group's waiting packets, if the group has NewestBy set.
+// startCompare queues a background pass that supersedes outdated waiting packets, if the group has NewestBy set.
 func (m *Machine) startCompare(g *state.Group) {
 	if m.state.Supersedes(g) {
 		m.queueCompare(g)
 	}
 }
 
-// queueCompare ensures that the group's last pending mark is a comparison that has not started yet.
+// queueCompare ensures that a fresh pass to supersede outdated packets runs after the group's pending seeks and purges.
 func (m *Machine) queueCompare(g *state.Group) {
 	switch {
 	case !g.IsWalking() || g.Walk.Pending[len(g.Walk.Pending)-1].Kind != record.MarkCompare:
@@ -28,13 +29,13 @@ func (m *Machine) queueCompare(g *state.Group) {
 	}
 }
 
-// restartCompare restarts the first pending mark, which must be a comparison. The walk then covers all packets up to this entry.
+// restartCompare restarts the running pass that supersedes outdated packets, so that it covers all packets up to this entry.
 func (m *Machine) restartCompare(g *state.Group) {
 	w := g.Walk
 	w.Pending[0].Index, w.At, w.Priority, w.Compared = m.index, "", 0, 0
 }
 
-// compare visits the waiting packets of a priority, oldest first, as far as the leader has read them.
+// compare supersedes the outdated waiting packets of a priority, oldest first. It stops at the first packet that the leader has not read.
 func (x *laneMover) compare() (done bool, err error) {
 	m, w, limit := x.m, x.g.Walk, max(x.left, 1)
 	var list []record.Packet
@@ -60,7 +61,7 @@ func (x *laneMover) compare() (done bool, err error) {
 	return done, s.finish()
 }
 
-// revalue stores the value that a comparison found for a waiting packet, and compares the packet. The value may be absent.
+// revalue stores the NewestBy value that the leader read from a waiting packet, if any. It then supersedes older packets with that value.
 func (s *supersession) revalue(priority Priority, p *record.Packet, found state.FoundValue) error {
 	m, g, r, l, seq := s.m, s.g, s.r, s.l, p.Info.Seq
 	v, err := m.state.LoadValued(g, r, l, priority, seq) // the packet may have a value from an earlier NewestBy

@@ -16,7 +16,7 @@ func newCostlyCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	return newClusterAt(t, LevelCostly, groups...)
 }
 
-// newCombinedCluster is like newCostlyCluster, but the partition is at LevelCombined.
+// newCombinedCluster returns a partition at LevelCombined. Each function argument creates one group, and can edit its settings.
 func newCombinedCluster(t testing.TB, groups ...func(*GroupConfig)) *testCluster {
 	return newClusterAt(t, LevelCombined, groups...)
 }
@@ -69,7 +69,7 @@ func (c *testCluster) push(values ...string) *Results {
 	return c.do(publishOf("r", list...))
 }
 
-// describeGranted formats a packet's sequence. For a successor, it adds the number of superseded packets and the oldest packet's metadata "n".
+// describeGranted formats a packet's sequence. If the packet has superseded others, it adds their number and the oldest one's metadata "n".
 func describeGranted(p *GrantedPacket) string {
 	if p.Replaces == nil {
 		return fmt.Sprint(p.Seq)
@@ -110,7 +110,7 @@ func borrowOf(x Borrow) func(*EntryBuilder) { return func(e *EntryBuilder) { e.A
 
 func outputOf(x OutputWrite) func(*EntryBuilder) { return func(e *EntryBuilder) { e.AddOutput(&x) } }
 
-// costedGrantOf is like grantOf, but includes a cost for the packet that would be granted next.
+// costedGrantOf returns a command that leases up to n packets, and states the cost of the first one.
 func (c *testCluster) costedGrantOf(g GroupID, repo string, n, cost uint32) func(*EntryBuilder) {
 	next := testkit.Must(c.first().NextToGrant(g, []byte(repo), false, c.now))
 	return func(e *EntryBuilder) {

@@ -22,8 +22,8 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 				return err
 			}
 		}
-		// After a seek, the packet may already have a dead letter. Deleting the old dead letter cannot lose
-		// the payload, because the packet's run still refers to the payload.
+		// After a seek, the packet may still have a dead letter from its earlier delivery. Deleting that one cannot lose the payload, because
+		// the packet itself is still stored.
 		if g.Dead > 0 {
 			if err := m.deleteDeadIfAny(g, r.ID, seq); err != nil {
 				return err
@@ -131,8 +131,8 @@ func (m *Machine) discardDeadLetter(g *state.Group, repo string, seq Seq) (done 
 	return true, m.storeDiscarded(g, r, l, x.Packet(seq))
 }
 
-// storeDiscarded writes a skip record for a packet whose dead letter was discarded, unless the packet has a result or
-// waits again after a seek. If a seek or purge has also skipped the packet, the record keeps that cause.
+// storeDiscarded records that a packet's dead letter was discarded, so that the packet is not reported as done. It writes nothing if the
+// packet has a result or waits again. If a seek or purge has also skipped the packet, that cause is recorded instead.
 func (m *Machine) storeDiscarded(g *state.Group, r *state.Repo, l *state.Lane, p *record.Packet) error {
 	x := PacketStatus{State: StateDone, Seq: publishedSeqOf(p)}
 	if g.IsWalking() || m.WasSought(g.Cfg.ID) {
@@ -178,7 +178,7 @@ func (m *Machine) redriveDeadLetter(g *state.Group, repo string, seq Seq) (done 
 // payload table records these references, so that such a payload is spilled separately and deleted
 // with its last reference.
 
-// addPayloadRef records a reference to a payload. owner is record.PayloadDead or record.PayloadRedriven.
+// addPayloadRef records that a dead letter or a redriven packet (the owner says which) still needs a payload.
 func (m *Machine) addPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
 	m.countDeadBytes(repo, int64(ref.Size()))
 	m.vbuf = record.AppendU32(m.vbuf[:0], ref.Length)

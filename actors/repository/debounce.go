@@ -5,15 +5,15 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// noteWait records the successor v in l.LongestWait, unless another successor has waited longer.
+// noteWait tracks which of the lane's superseding packets has waited longest, so that the debounce cannot delay that packet forever.
 func (m *Machine) noteWait(l *state.Lane, v *record.Valued) {
 	if longest := &l.LongestWait[v.Priority]; m.state.LevelCombined() && (longest.Seq == 0 || v.SinceMs <= longest.SinceMs) {
 		*longest = record.Wait{Seq: v.Seq, SinceMs: v.SinceMs}
 	}
 }
 
-// pickNewest sets Replaces for each packet in m.picked, and truncates the list before the first debounced
-// packet. If the head is debounced, readyMs is the time at which its debounce ends.
+// pickNewest cuts m.picked before the first packet that the debounce still delays, and notes which packets the others have superseded. If
+// the very first packet is delayed, readyMs is the time at which its debounce ends.
 func (m *Machine) pickNewest(g *state.Group, r *state.Repo, l *state.Lane, priority Priority) (readyMs int64, err error) {
 	for i := range m.picked {
 		x := &m.picked[i]

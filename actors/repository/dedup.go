@@ -35,8 +35,8 @@ func (m *Machine) rollBuckets() {
 	m.state.Stats.NextBucket++
 }
 
-// bucketLifetimeMs estimates how long a bucket is kept after its end. Its contents decide the
-// actual time: see BucketExpired.
+// bucketLifetimeMs estimates how long a bucket of ids and results is kept after its time range ends: the longest of the dedup window and
+// the results' times to live.
 func (m *Machine) bucketLifetimeMs() int64 {
 	kept := max(m.state.DefaultNamespace.Limits.DedupWindowMs, m.state.Cfg.ResultTTLMs)
 	for _, g := range m.state.DefaultNamespace.Groups {
@@ -74,8 +74,8 @@ func (m *Machine) rememberID(repo string, id []byte, x record.ID) {
 	m.writeID(repo, id, x)
 }
 
-// replaceID replaces the record of an id whose dedup window starts at oldMs. The new window starts later than
-// oldMs, because a lookup uses the record with the latest start.
+// replaceID overwrites the record of a packet id that was stored with the time oldMs. The new record gets a later time, because the old
+// record may remain in another bucket, and a lookup uses the latest one.
 func (m *Machine) replaceID(repo string, id []byte, x record.ID, oldMs int64) {
 	x.AtMs = max(x.AtMs, oldMs+1)
 	m.keepBucketUntil(m.writeID(repo, id, x), x.AtMs+m.state.DedupWindowMs(repo))

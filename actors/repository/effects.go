@@ -74,8 +74,8 @@ func (e *Effects) setOrInsert(has bool, key, value []byte) {
 	}
 }
 
-// deleteRange bypasses the overlay. Its callers drop whole dedup buckets or the records of a removed
-// group, which are never read again.
+// deleteRange deletes the keys in [lower, upper). Later reads in the same entry still see them. That is safe, because the callers drop
+// expired buckets of ids or the records of a removed group, which are never read again.
 func (e *Effects) deleteRange(lower, upper []byte) {
 	e.overlay.Ops = append(e.overlay.Ops, state.WriteOp{Kind: OpDeleteRange, Key: e.copyBytes(lower), Value: e.copyBytes(upper)})
 }

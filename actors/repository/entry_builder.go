@@ -230,14 +230,12 @@ func (e *EntryBuilder) AddHousekeep(limit uint32) { e.addNumbers(cmdHousekeep, u
 // namespaces.
 func (e *EntryBuilder) AddRemove(limit uint32) { e.addNumbers(cmdRemove, uint64(limit)) }
 
-// add adds a command with a copy of body.
 func (e *EntryBuilder) add(kind byte, body []byte) {
 	e.beginCommand(kind)
 	e.b = append(e.b, body...)
 	e.endCommand()
 }
 
-// addNumbers adds a command whose body consists of uvarints.
 func (e *EntryBuilder) addNumbers(kind byte, numbers ...uint64) {
 	e.beginCommand(kind)
 	e.b = record.AppendUvarints(e.b, numbers...)

@@ -69,7 +69,7 @@ func (x *withdrawal) eraseResults(g *state.Group) error {
 	return nil
 }
 
-// eraseOutputAndMetadata deletes a group's output of the packet, and the copy of the packet's metadata that is kept for its successor.
+// eraseOutputAndMetadata deletes a group's live output of the packet, and the copy of its metadata that superseding keeps.
 func (x *withdrawal) eraseOutputAndMetadata(g *state.Group) error {
 	m := x.m
 	o := packetOutput{m: m, g: g.Cfg.ID, repo: x.r.ID, seq: x.seq}

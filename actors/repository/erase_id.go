@@ -12,7 +12,7 @@ import (
 // bytes can still be in the log, in old database files, and in the spill records of neighbouring packets. So an
 // erase by id ends with commands that need no packet sequence.
 
-// AddEraseID adds one step of an erase by id. Its WithdrawOutcome has only the tag and the index set. It requires [LevelCombined].
+// AddEraseID adds one step of erasing a packet id. The outcome has only the tag and the entry's index set. It requires [LevelCombined].
 func (e *EntryBuilder) AddEraseID(x *EraseID, tag uint64) {
 	e.add(cmdEraseID, record.AppendUvarints(record.AppendBytes(record.AppendBytes(record.AppendUvarints(nil, tag), x.Repo), x.ID), x.Runs...))
 }
@@ -42,7 +42,7 @@ func (m *Machine) applyEraseID(body []byte) error {
 	return nil
 }
 
-// dropErasedID removes an id from m.state.ErasedIDs. The next erase of the id must scrub again, because the files hold new data with this id.
+// dropErasedID is called when an erased id is used again. The files then hold new data for it, so the next erase must rewrite them.
 func (m *Machine) dropErasedID(r *state.Repo, id []byte) {
 	if len(m.state.ErasedIDs) > 0 && len(id) > 0 && m.state.ErasedIDs.Remove(r.ID, id) {
 		m.storeErasedIDs()

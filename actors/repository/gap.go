@@ -7,10 +7,9 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// A packet that is superseded, or cancelled in one group, is removed from the middle of one lane while other
-// groups still need it. A lane that filters by kind deletes the packet's record in the taken table. Any other lane
-// records a gap: a range of sequences that searches skip. A gap extends to the next waiting packet, and adjacent
-// gaps are merged. So even a million consecutive removed packets need only one record.
+// A packet that is superseded, or cancelled in one group, is removed from the middle of one lane while other groups still need it. A lane that
+// filters by kind has a record for each of its packets, and deletes that record. Any other lane records a "gap": a range of sequences to skip. A
+// gap extends to the next waiting packet, and adjacent gaps are merged. So even a million consecutive removed packets need only one record.
 //
 // The cursor of a lane with gaps does not show which packets the lane needs. So its group is listed in the
 // repository's Takers. A packet in a gap is then deleted as soon as no other lane needs the packet.
@@ -48,7 +47,7 @@ func (m *Machine) takeFromLane(g *state.Group, r *state.Repo, l *state.Lane, pri
 	return m.releasePassed(g, r, priority, list, true)
 }
 
-// addGaps records gaps for the listed packets, which must be sorted and must follow the lane's head.
+// addGaps makes the lane skip the listed packets. They must be sorted, and must follow the lane's first waiting packet.
 func (m *Machine) addGaps(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, list []record.Packet) error {
 	for len(list) > 0 {
 		x := record.Gap{First: list[0].Info.Seq, Last: list[0].Info.Seq}
@@ -79,7 +78,7 @@ func (m *Machine) addGaps(g *state.Group, r *state.Repo, l *state.Lane, priority
 	return err
 }
 
-// replaceGap deletes one gap and stores another. Either may be zero or empty.
+// replaceGap replaces one of the lane's gaps (ranges of sequences that the lane skips) with another. Either may be empty.
 func (m *Machine) replaceGap(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, old, x record.Gap) {
 	if old.Last != 0 {
 		m.eff.delete(m.state.Keys.Gap(g.Cfg.ID, r.ID, priority, old.Last))
@@ -100,7 +99,7 @@ func (m *Machine) replaceGap(g *state.Group, r *state.Repo, l *state.Lane, prior
 	m.setTaker(r, g.Cfg.ID, l.Gaps != [Priorities]uint32{})
 }
 
-// dropPassedGaps deletes the parts of gaps between the cursor's old and current positions.
+// dropPassedGaps deletes the lane's records of skipped sequences as far as the cursor has just moved past them.
 func (m *Machine) dropPassedGaps(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, from Seq) error {
 	passed, err := m.state.ListGaps(g, r, l, priority, from+1, l.Cursors[priority], math.MaxInt)
 	for _, x := range passed {
@@ -109,7 +108,7 @@ func (m *Machine) dropPassedGaps(g *state.Group, r *state.Repo, l *state.Lane, p
 	return err
 }
 
-// reopenGaps queues the stored packets in the lane's gaps again for a seek. It affects only sequences > floor.
+// reopenGaps lets a seek queue the stored packets again that were superseded or cancelled in this lane. It affects sequences > floor.
 func (x *laneMover) reopenGaps(floor Seq) (done bool, err error) {
 	m, g, r, l, priority := x.m, x.g, x.r, x.l, x.priority
 	for floor < r.Priorities[priority].Last {

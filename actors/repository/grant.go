@@ -50,7 +50,7 @@ func (m *Machine) applyGrant(kind byte, body []byte) error {
 	return nil
 }
 
-// grantInGroup applies the group's settings to a request. g may be nil.
+// grantInGroup caps a grant by the group's batch size and limits, and then leases the lane. g is nil if the group is unknown.
 func (m *Machine) grantInGroup(g *state.Group, q *grantRequest) (GrantResult, error) {
 	switch {
 	case g == nil:
@@ -142,8 +142,8 @@ func (m *Machine) grantPicked(g *state.Group, r *state.Repo, l *state.Lane, prio
 	return res, err
 }
 
-// selectForGrant removes expired heads, and then puts the deliverable packets of one priority into m.picked. If
-// the head is delayed or debounced, it returns the time at which the head becomes ready.
+// selectForGrant drops expired packets from the front of one priority's queue, and puts the deliverable packets into m.picked. If the first
+// packet is delayed or debounced, it returns the time at which that packet becomes ready.
 func (m *Machine) selectForGrant(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
 	if readyMs, err = m.selectUnexpired(g, r, l, priority, maxItems, maxBytes); err != nil || l.Valued == 0 || len(m.picked) == 0 {
 		return readyMs, err
@@ -151,7 +151,7 @@ func (m *Machine) selectForGrant(g *state.Group, r *state.Repo, l *state.Lane, p
 	return m.pickNewest(g, r, l, priority)
 }
 
-// selectUnexpired is like selectForGrant, but ignores the packets' values and the debounce.
+// selectUnexpired drops expired packets from the front of the queue, and puts the next packets into m.picked. It ignores the debounce.
 func (m *Machine) selectUnexpired(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
 	for expiredHeads := 0; ; expiredHeads++ {
 		limit := maxItems
@@ -214,7 +214,8 @@ func (m *Machine) pickAfter(g *state.Group, r *state.Repo, l *state.Lane, priori
 	}
 }
 
-// pickWithRedriven is like pickAfter, for a lane that has redriven packets, has gaps, or filters by kind.
+// pickWithRedriven fills m.picked for a lane whose packets differ from the repository's, because some were redriven, removed or filtered
+// out. If the first packet has expired, it returns that packet's sequence instead.
 func (m *Machine) pickWithRedriven(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	list, err := m.state.ListWaiting(g, r, l, priority, cursor, math.MaxUint64-1, maxItems)
 	if err != nil {

@@ -64,7 +64,7 @@ func (m *Machine) storeGroups() {
 	m.touchedGroups = m.touchedGroups[:0]
 }
 
-// compareDeleted defines the sort order of state.Partition.DeletedGroups.
+// compareDeleted orders deleted groups by the entry that deleted them, and then by id.
 func compareDeleted(a, b *state.Group) int {
 	return cmp.Or(cmp.Compare(a.Removal.Since, b.Removal.Since), cmp.Compare(a.Cfg.ID, b.Cfg.ID))
 }

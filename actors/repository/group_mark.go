@@ -23,8 +23,7 @@ func (e *EntryBuilder) AddMark(x *Mark) {
 	e.add(cmdMark, x.Append(record.AppendUvarints(nil, uint64(x.Group), x.Request)))
 }
 
-// MaxPendingMarks is the maximum number of unfinished seeks and purges in one group. Apply ignores further marks: see
-// [View.HasMark].
+// MaxPendingMarks is the maximum number of unfinished seeks and purges in one group. Apply ignores any further ones.
 const MaxPendingMarks = 8
 
 // applyMark stores a seek or a purge in the group's record.
@@ -60,8 +59,8 @@ func (m *Machine) applyMark(body []byte) error {
 	return m.freeLeasedLanes(g)
 }
 
-// restartGroupTTL restarts the group's time to live while a seek is pending. Every step of the walk calls it,
-// because packets cannot be delivered until the walk reaches their lane.
+// restartGroupTTL restarts the group's time to live at each step of an unfinished seek. A lane is not delivered until the seek has reached
+// it, so its packets could otherwise expire without a chance of delivery.
 func (m *Machine) restartGroupTTL(g *state.Group) {
 	if w := g.Walk; m.state.LevelInstantMarks() && w.Sought && slices.ContainsFunc(w.Pending, func(x Mark) bool { return x.Kind == MarkSeek }) {
 		w.SoughtMs = m.state.LogTimeMs

@@ -7,8 +7,8 @@ import "github.com/waystation/waystation/actors/repository/internal/state"
 // whose packets are settled in order. If the lease has ended meanwhile, the command is an ordinary grant. In both
 // cases the group's MaxBatch does not apply if mayGrow returns true.
 
-// mayGrow reports whether the lane's lease may grow. Some features need a separate lease for each batch: priorities
-// alternate between leases, limits are charged per lease, and only a packet without a lease can be superseded.
+// mayGrow reports whether packets may be added to the lane's open lease. Some features need a new lease for each batch: priorities take
+// turns between leases, limits are checked per lease, and only a packet without a lease can be superseded.
 func (m *Machine) mayGrow(g *state.Group, r *state.Repo, l *state.Lane) bool {
 	if _, mixed := l.PriorityOrder(r, false); mixed || g.Cfg.NewestBy != "" || len(g.MarksFor(r.ID)) > 0 {
 		return false
@@ -20,8 +20,8 @@ func (m *Machine) mayGrow(g *state.Group, r *state.Repo, l *state.Lane) bool {
 	return a.Limit == Amount{} && !a.Held
 }
 
-// growLease adds the lane's next packets to its lease, and returns Leased if it adds none. No attempt is
-// counted for the added packets, because a grant counts an attempt only for the first packet of a lease.
+// growLease adds the lane's next packets to its open lease. If it adds none, the result's code is Leased. No attempt is counted for the
+// added packets, because only the first packet of a lease counts one.
 func (m *Machine) growLease(g *state.Group, r *state.Repo, l *state.Lane, q *grantRequest) (GrantResult, error) {
 	priority, refused := l.LeasePriority, GrantResult{Code: Leased}
 	// The lease must end at q.after. Otherwise the leader does not know all packets of the lease, and would skip some.

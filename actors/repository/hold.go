@@ -7,13 +7,13 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// A hold is a group limit (limits.go). It allows no lease before UntilMs, and then one trial lease at a time. Each finished trial raises that number by one.
+// A hold stops a group's deliveries until UntilMs. Then one trial lease at a time is allowed. Each finished trial raises that number by one.
 //
 // Resuming a group increments Quota.Resumes in every partition. Each hold records the value of this counter at its
 // start, and a higher value ends the hold. So a late or repeated message cannot restore a hold that has ended.
 
-// startHold holds the group in this partition; the leader notifies the other partitions. The epoch is the log
-// time, so that it exceeds the epoch of any hold that this partition has missed.
+// startHold stops the group's deliveries in this partition for a time; the leader then notifies the other partitions. The hold's epoch is
+// the log time, so that it is higher than that of any earlier hold, even one that this partition never heard of.
 func (m *Machine) startHold(g *state.Group, forMs uint64) {
 	if forMs == 0 {
 		forMs = g.Cfg.BackoffBaseMs
@@ -31,11 +31,12 @@ func (m *Machine) endResumedHold(g *state.Group) {
 	}
 }
 
-// The packets that caused a hold were in flight together, so their delays end shortly before the hold ends.
+// These constants limit the search for the packets that caused a hold. They were in flight together, so their delays end at most
+// heldDelaySpanMs before the hold ends.
 const heldDelaySpanMs, maxHeldDelays = 10 * minute, 1024
 
-// dropHeldDelays ends the delays of the packets that caused a hold, when the partition reaches LevelCombined. Lower
-// levels delay both the group and the packet, so the packet would keep waiting after the group is resumed.
+// dropHeldDelays runs when the partition reaches LevelCombined. Below that level, a worker's request to hold the group also delayed the
+// packet itself. This function ends those delays, because the packets would otherwise keep waiting after a resume.
 func (m *Machine) dropHeldDelays(g *state.Group) error {
 	if g.Account == nil || g.Account.Loan.Hold.UntilMs <= m.state.LogTimeMs {
 		return nil

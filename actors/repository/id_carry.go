@@ -19,8 +19,8 @@ func (m *Machine) storeCarry() {
 	m.eff.set(m.state.Keys.Meta(record.MetaCarry), m.vbuf)
 }
 
-// bucketsFull reports whether the default namespace must extend its newest bucket instead of opening a new bucket.
-// From LevelManaged on, it ignores up to maxBuckets expired buckets that housekeeping has not deleted yet.
+// bucketsFull reports whether the default namespace has too many buckets of packet ids to open another. It must then extend the newest.
+// From LevelManaged on, up to maxBuckets expired buckets that are not deleted yet do not count.
 func (m *Machine) bucketsFull() bool {
 	n := len(m.state.Buckets)
 	return n >= 2*maxBuckets || n >= maxBuckets && !m.state.BucketExpired(&m.state.Buckets[n-maxBuckets], m.state.LogTimeMs)

@@ -12,7 +12,7 @@ import (
 //   - A mirror's copy. The source cluster has already removed duplicates, using its own dedup window.
 //   - A packet with a content-derived id, if the earlier packet cannot provide the result that the sender wants.
 
-// findDuplicate reports whether p's id makes p a duplicate. If the id has a record, the record is copied to *known.
+// findDuplicate reports whether p is a duplicate, judging by its id. If the id has a record, the record is copied to *known.
 func (b *repoPublish) findDuplicate(p *commandPacket, known *record.ID) (found bool, err error) {
 	m := b.m
 	if *known, found, err = m.state.FindID(b.r.ID, p.id, m.state.LogTimeMs); !found || !m.state.LevelCombined() {
@@ -34,7 +34,8 @@ func (b *repoPublish) isKnownCopy(p *commandPacket, origin wire.Place, known *re
 		known.CRC = p.contentCRC // report no content conflict, because a later copy may have reused the id
 		return !origin.Follows(known.Origin), nil
 	}
-	// After a takeover, the sender may have resent the packet here directly. Compare the checksums, unless an erase has removed the stored checksum.
+	// If senders have switched to this cluster, the packet may have arrived directly before the mirror's copy. It is the same packet if the
+	// checksums match, or if an erase has removed the stored checksum.
 	c, err := b.m.state.LoadCancelRecord(b.r.ID, known.Seq)
 	if err != nil || known.CRC != p.contentCRC && c.ErasedAt == 0 {
 		return false, err
@@ -46,7 +47,7 @@ func (b *repoPublish) isKnownCopy(p *commandPacket, origin wire.Place, known *re
 	return true, nil
 }
 
-// limitReuse stores a result's expiry time in the record of a content-derived id, because the id may outlive the result.
+// limitReuse records when a packet's result expires, if its id is derived from its content. From then on, the same content is no duplicate.
 func (m *Machine) limitReuse(r *state.Repo, id []byte, seq Seq, untilMs int64) error {
 	if !m.state.LevelCombined() || len(id) != wire.ContentIDLen {
 		return nil
@@ -59,7 +60,7 @@ func (m *Machine) limitReuse(r *state.Repo, id []byte, seq Seq, untilMs int64) e
 	return err
 }
 
-// rememberLatest records the newly accepted packet as the latest with its value. Recording starts at the value's first content-derived id.
+// rememberLatest records a new packet as the latest with its NewestBy value, once any packet with that value has had a content-derived id.
 func (m *Machine) rememberLatest(g *state.Group, r *state.Repo, hash record.ValueHash, p *wire.Packet) error {
 	if !m.state.LevelCombined() || m.state.IsUnordered(r) {
 		return nil

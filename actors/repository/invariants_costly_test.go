@@ -106,7 +106,7 @@ func (c *stateRecount) checkGaps(g *state.Group, r *state.Repo, l *state.Lane) {
 	}
 }
 
-// checkValues checks that only waiting packets have Valued records, and that each newest or metadata record belongs to such a packet.
+// checkValues checks that only waiting packets have a stored NewestBy value, and that all other superseding records belong to such packets.
 func (c *stateRecount) checkValues(g *state.Group, r *state.Repo, l *state.Lane) {
 	x, oldest := c.recordsOf(g.Cfg.ID, r.ID), map[Seq]bool{}
 	for seq, v := range x.valued {

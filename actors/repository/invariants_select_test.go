@@ -53,8 +53,8 @@ func (c *stateRecount) waitsIn(g *state.Group, repo string, l *state.Lane, prior
 	return !g.ByKind() || c.keys[record.TableTaken][takenTarget(g.Cfg.ID, repo, seq)] > 0
 }
 
-// checkTaken checks a lane's counts of taken packets. It also checks that the repository's Takers include the
-// group if and only if the lane has taken packets or gaps.
+// checkTaken checks the packet counts of a lane that filters by kind. It also checks that the repository lists the group in Takers if and
+// only if the lane has such packets waiting, or skips some sequences.
 func (c *stateRecount) checkTaken(g *state.Group, r *state.Repo, l *state.Lane) {
 	for priority, n := range l.Taken {
 		if want := c.keys[record.TableTaken|0x80][indexTarget{at: uint64(priority), g: g.Cfg.ID, name: r.ID}]; int(n) != want {

@@ -97,7 +97,7 @@ func (m *Machine) applyDropKept(body []byte) error {
 	return m.dropKept(id, m.state.LogTimeMs-m.keepMs(id), math.MaxUint64, limit)
 }
 
-// dropKept deletes a namespace's packets with a settlement time <= until, oldest first. It stops when it has
+// dropKept deletes a namespace's settled packets that are still stored, oldest first, up to the given settlement time. It stops when it has
 // freed the requested bytes or reached the work limit.
 func (m *Machine) dropKept(id namespace.ID, until int64, wanted uint64, limit int) error {
 	oldest, ok := m.state.OldestKeptMs[id]
@@ -133,8 +133,8 @@ type keptDrop struct {
 	wanted uint64 // bytes that remain to be freed
 }
 
-// dropRanges deletes the kept ranges with the given index keys, and stops at the work limit. Packets are due for
-// deletion if their settlement time is <= until.
+// dropRanges deletes the ranges of settled packets that the given keys name, and stops at the work limit. A range that an unfinished seek
+// may need stays stored, and is checked again later.
 func (d *keptDrop) dropRanges(keys [][]byte, until int64, limit int) error {
 	m := d.m
 	for i := 0; i < len(keys) && d.work < limit && d.wanted > 0; i++ {
@@ -224,7 +224,7 @@ func (m *Machine) keepMs(id namespace.ID) int64 {
 	return int64(min(limits.KeepMs, limits.RetentionMs))
 }
 
-// queueKept updates state.Partition.KeptQueue after a change to a namespace's limits or oldest kept packet.
+// queueKept reschedules the deletion of a namespace's settled packets, after its keep time or its oldest settled packet has changed.
 func (m *Machine) queueKept(id namespace.ID) {
 	m.state.KeptQueue = slices.DeleteFunc(m.state.KeptQueue, func(x state.RetentionDue) bool { return x.ID == id })
 	if oldest, ok := m.state.OldestKeptMs[id]; ok {

@@ -60,7 +60,7 @@ func (m *Machine) storeLane(g *state.Group, r *state.Repo, l *state.Lane) error 
 	return nil
 }
 
-// keepStart is called when initCursorsAtTime has found a lane's start cursors. It ensures that they are saved with the current entry.
+// keepStart saves a lane's first cursors with the current entry, after they were computed from the group's start time.
 func (m *Machine) keepStart(g *state.Group, r *state.Repo, l *state.Lane) {
 	l.Dirty = true
 	m.touchLane(g, r, l)

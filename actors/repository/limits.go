@@ -16,7 +16,7 @@ import (
 // the limit in total, and a partition returns only unused amounts. So the limit holds even if leaders fail, and
 // the partitions never compare their clocks (ADR 0041).
 
-// openAccount makes sure that the group has an account. Call it before loading a lane.
+// openAccount starts counting the group's use of its limits, beginning with its open leases. Call it before loading a lane.
 func (m *Machine) openAccount(g *state.Group) error {
 	if g.Account != nil {
 		return nil
@@ -41,7 +41,7 @@ func (m *Machine) limitLease(g *state.Group, maxItems int) int {
 	return int(max(min(uint64(maxItems), a.Room(ResourcePackets)), 1))
 }
 
-// chargeLease charges m.picked to the group's account and returns OK, or returns why the lane is not granted.
+// chargeLease counts the packets in m.picked against the group's limits and returns OK, or returns why the lane is not granted.
 func (m *Machine) chargeLease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, q *grantRequest) (Code, error) {
 	a, charge := g.Allowance(m.state.LogTimeMs), &record.Charge{}
 	if g.Cfg.Budget != 0 {
@@ -99,8 +99,8 @@ func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, pri
 	return m.applyOrderPolicy(g, r, l, head.Info.Seq)
 }
 
-// dischargeLease updates the group's account when a lease ends. It frees the lease's slot and trial, refunds
-// unstarted packets, corrects the cost, and starts a hold if the settlement requests a hold.
+// dischargeLease updates the group's use of its limits when a lease ends. The lease no longer counts as in flight, unstarted packets are
+// refunded, and the reported cost replaces the estimate. It also starts a group hold if the settlement asks for one.
 func (m *Machine) dischargeLease(g *state.Group, l *state.Lane, s *Settle) {
 	a, charge := g.Account, l.Charge
 	a.Leases -= min(a.Leases, 1)
@@ -128,8 +128,8 @@ func (m *Machine) dischargeLease(g *state.Group, l *state.Lane, s *Settle) {
 	}
 }
 
-// AddRecharge adds a command that moves an open lease's charge to the current log time. Use it when a lease
-// is delivered again, because the work may start only then. It requires [LevelCostly].
+// AddRecharge adds a command that makes an open lease count against the group's rate and budget from the current log time. Use it when a
+// lease is delivered again, because the work may start only then. It requires [LevelCostly].
 func (e *EntryBuilder) AddRecharge(g GroupID, repo []byte, token Token) {
 	e.add(cmdRecharge, record.AppendBytes(record.AppendUvarints(nil, uint64(g), uint64(token)), repo))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// borrowAll makes the group's home partition borrow the whole free share of each limit.
+// borrowAll makes the test's only partition borrow all that is free of the group's limits.
 func (c *testCluster) borrowAll(g GroupID) {
 	a, _ := c.first().Allowance(g, c.now)
 	c.do(lendOf(Lend{Group: g, Loan: a.Loan, Used: a.Used, Want: KeepAll}))
@@ -169,7 +169,7 @@ func TestHoldOfAnotherPartitionIsKept(t *testing.T) {
 	testkit.Equal(t, "hold, grant", answer(c.allowance().Loan.Hold, c.grant(1, "a", 1).Code), answer(Hold{Epoch: 6, UntilMs: c.now + 1}, Limited))
 }
 
-// Three partitions grant as much as they may, while their messages are repeated, lost and reordered.
+// Three partitions grant as much as they may, while their loan messages are repeated, lost and reordered. The limits must still hold.
 func TestLoansNeverExceedTheLimits(t *testing.T) {
 	const rate, budget, slots = 12, 60, 4
 	type charge struct {

@@ -13,7 +13,7 @@ import (
 // reverse order. The leaders send the Loan to each other and choose the amounts. Whatever they propose, the
 // share recorded in the home is never smaller than the share that the partition has.
 
-// Lend is a partition's report and request to the group's home.
+// Lend is a partition's request for a part of a group's limits. It is applied in the partition that lends these limits.
 type Lend struct {
 	Group     GroupID
 	Partition PartitionID
@@ -22,8 +22,8 @@ type Lend struct {
 	Want      Amount // the total share requested, including the current share
 }
 
-// AddLend adds a command for a group's home partition. The command increases a partition's share up to x.Want, if
-// enough of the limits is free: see [View.Lender]. It requires [LevelCostly].
+// AddLend adds a command for the partition that lends a group's limits. The command raises another partition's part to x.Want, as far as
+// the limits have room. It requires [LevelCostly].
 func (e *EntryBuilder) AddLend(x *Lend) {
 	e.add(cmdLend, x.Want.Append(x.Used.Append(x.Loan.Append(record.AppendUvarints(nil, uint64(x.Group), uint64(x.Partition))))))
 }
@@ -63,18 +63,18 @@ func (m *Machine) storeBorrower(x *Lend, b *record.Borrower) {
 	m.eff.set(m.state.Keys.Borrower(x.Group, x.Partition), m.vbuf)
 }
 
-// Borrow is the home's answer to a partition, or a hold from another partition.
+// Borrow updates a partition's borrowed part of a group's limits. It carries the lender's answer, or a hold from another partition.
 type Borrow struct {
 	Group GroupID
 	Loan  Loan
 	Keep  Amount // how much of its unused share the partition keeps
 }
 
-// KeepAll is a value for Borrow.Keep. It lets the partition keep its whole share.
+// KeepAll is a value for Borrow.Keep. It lets the partition keep all that it has borrowed.
 var KeepAll = Amount{math.MaxUint64, math.MaxUint64, math.MaxUint64, math.MaxUint64}
 
-// AddBorrow adds a command that merges a loan into the group's account, and then returns a part of the unused
-// share. The next Lend reports the returned amount to the home partition. The command requires [LevelCostly].
+// AddBorrow adds a command that updates this partition's loan of a group's limits, and gives up any unused amount above x.Keep. The lending
+// partition learns of that with the next Lend command. The command requires [LevelCostly].
 func (e *EntryBuilder) AddBorrow(x *Borrow) {
 	e.add(cmdBorrow, x.Keep.Append(x.Loan.Append(record.AppendUvarints(nil, x.Group))))
 }
@@ -98,7 +98,7 @@ func (m *Machine) applyBorrow(body []byte) error {
 	return nil
 }
 
-// mergeIntoAccount merges a loan into a group's account, and returns the group. It returns nil if the command has no effect.
+// mergeIntoAccount updates this partition's copy of a group's loan, and returns the group. It returns nil if the command has no effect.
 func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*state.Group, error) {
 	g := m.state.Group(id)
 	if g == nil || !m.state.LevelCostly() {

@@ -173,7 +173,7 @@ func (l *modelLane) isOutdated(seq Seq) bool {
 	return l.combined && l.group.cfg.NewestBy != "" && l.values[seq] != nil && l.values[seq].value != "" && l.newest[l.values[seq].value] > seq
 }
 
-// compareFrom compares the packets that a command has published.
+// compareFrom lets the packets from r.packets[first] on supersede older packets with the same value, in every group.
 func (m *referenceModel) compareFrom(r *modelRepo, first int) {
 	for _, g := range slices.Sorted(maps.Keys(r.lanes)) {
 		for _, p := range r.packets[first:] {
@@ -296,7 +296,7 @@ func (m *referenceModel) cancelInGroup(r *modelRepo, g GroupID, named *modelPack
 	}}
 }
 
-// mayMark is false if a packet was redriven in place. TestPendingMarksLookComplete covers marks on such packets.
+// mayMark reports whether the model can seek or purge the group. It cannot while a packet waits that was redriven under its old sequence.
 func (m *referenceModel) mayMark(g GroupID) bool {
 	return !slices.ContainsFunc(m.repos, func(r *modelRepo) bool {
 		l := r.lanes[g]
@@ -326,8 +326,8 @@ func (m *referenceModel) freeLanes(g *modelGroup) {
 	}
 }
 
-// expectComparison records whether the group's waiting packets must be compared after a command. If the
-// Machine has queued a comparison, the model queues a comparison too.
+// expectComparison records whether the group needs a pass that supersedes outdated packets. If the Machine has queued such a pass, the
+// model queues one too.
 func (m *referenceModel) expectComparison(id GroupID, needed bool) {
 	g := m.groups[id]
 	if g == nil {
@@ -339,7 +339,7 @@ func (m *referenceModel) expectComparison(id GroupID, needed bool) {
 	g.compares = needed
 }
 
-// endWalks runs the walks that the last entry has started.
+// endWalks finishes the seeks, purges and superseding passes that the last entry has started.
 func (m *referenceModel) endWalks() {
 	for id, g := range m.groups {
 		for len(g.marks) > 0 && g.marks[0].Kind != record.MarkCompare {

@@ -117,7 +117,7 @@ func (w *modelWalk) takes(p *modelPacket) bool {
 	return w.filter.TakesRepo(namespace.Plain(p.repo)) && w.filter.TakesKind(string(wire.KindOf([]byte(p.content))))
 }
 
-// marksFor returns the marks whose walks have not yet finished the given repository.
+// marksFor returns the seeks and purges that have not yet been applied to the given repository.
 func (w *modelWalk) marksFor(repo string) []Mark {
 	if w.passed[repo] == Priorities {
 		return w.marks[1:]

@@ -14,7 +14,7 @@ import (
 // Apply decides alike on every replica. An equal share for each partition would need no exchange, but a
 // namespace with one repository could then use only that share.
 
-// countDeadBytes adds delta to record.DiskUsage.Dead of a repository's namespace.
+// countDeadBytes adds delta to the size of the dead letters and redriven packets in a repository's namespace.
 func (m *Machine) countDeadBytes(repo string, delta int64) {
 	if ns := m.state.FindNamespace(namespace.Of(repo)); ns != nil && (ns.Cfg.Version > 0 || m.state.LevelInstantMarks()) {
 		ns.Usage.Dead = uint64(max(int64(ns.Usage.Dead)+delta, 0))
@@ -50,12 +50,12 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 // new group or seek. The count grows with each packet that is kept or that no group takes. It shrinks when such
 // packets are deleted, or when a search through all repositories has not found them.
 
-// countsSpare reports whether a namespace can have spare bytes. Without groups it has none, because all packets wait for the first group.
+// countsSpare reports whether a namespace counts its evictable bytes. Without groups it has none, because all packets wait for the first group.
 func (m *Machine) countsSpare(ns *state.Namespace) bool {
 	return ns.Limits.DiskBytes != 0 && len(ns.Groups) > 0 && m.state.LevelInstantMarks()
 }
 
-// addSpare counts a stored packet that has become unclaimed.
+// addSpare counts a stored packet's bytes as evictable, because no group waits for the packet.
 func (m *Machine) addSpare(ns *state.Namespace, bytes uint32) {
 	if m.countsSpare(ns) {
 		s := &ns.Usage.Spare
@@ -64,7 +64,7 @@ func (m *Machine) addSpare(ns *state.Namespace, bytes uint32) {
 	}
 }
 
-// subtractSpare lowers the count of spare bytes after unclaimed packets were deleted.
+// subtractSpare lowers the count of evictable bytes after packets that no group waits for were deleted.
 func (m *Machine) subtractSpare(ns *state.Namespace, bytes uint64) {
 	if s := &ns.Usage.Spare; s.Count > 0 {
 		s.Count, s.Unfound = s.Count-min(s.Count, bytes), s.Unfound-min(s.Unfound, bytes)
@@ -72,8 +72,8 @@ func (m *Machine) subtractSpare(ns *state.Namespace, bytes uint64) {
 	}
 }
 
-// presumeSpare counts all stored bytes as spare, unless no packet can be unclaimed. It is called when
-// counting begins: at a new limit, at the first group, and at the rise to LevelInstantMarks.
+// presumeSpare initialises the upper bound on evictable bytes to all stored bytes, unless a group certainly waits for every packet. It is
+// called when counting begins: at a new disk limit, at the first group, and when the partition reaches LevelInstantMarks.
 func (m *Machine) presumeSpare(ns *state.Namespace) {
 	if ns == nil || !m.countsSpare(ns) {
 		return
@@ -88,15 +88,15 @@ func (m *Machine) presumeSpare(ns *state.Namespace) {
 	m.touchNamespace(ns)
 }
 
-// AddReclaim adds a command that evicts a namespace's unclaimed packets until the given number of bytes is freed.
-// The last argument roughly limits how many packets and repositories are examined. Results.Reclaimed reports the
-// freed bytes. The command requires [LevelInstantMarks].
+// AddReclaim adds a command that evicts a namespace's packets that no group waits for, until the given number of bytes is freed. The last
+// argument roughly limits how many packets and repositories are examined. Results.Reclaimed reports the freed bytes. The command requires
+// [LevelInstantMarks].
 func (e *EntryBuilder) AddReclaim(id namespace.ID, bytes uint64, limit uint32) {
 	e.addNumbers(cmdReclaim, uint64(id), bytes, uint64(limit))
 }
 
-// applyReclaim evicts kept packets first, in the order of their settlement, because they have already been
-// processed. Packets that no group has taken are evicted afterwards.
+// applyReclaim frees disk space. It first evicts settled packets, oldest settlement first, because they have already been processed. It
+// then evicts packets that no group's filter has accepted.
 func (m *Machine) applyReclaim(body []byte) error {
 	d := decode.New(body)
 	ns, wanted, limit := m.state.Namespace(namespace.ID(d.Uvarint())), d.Uvarint(), max(readLimit(&d), 1)
@@ -117,8 +117,8 @@ func (m *Machine) applyReclaim(body []byte) error {
 	return err
 }
 
-// evictUntaken continues the search for unclaimed packets through the namespace's repositories, in name
-// order. It moves to the next repository only when the current repository has no unclaimed packets left.
+// evictUntaken evicts packets that no group waits for. It goes through the namespace's repositories in name order, from where the last call
+// stopped, and leaves a repository only when that has no such packets left.
 func (m *Machine) evictUntaken(ns *state.Namespace, wanted uint64, limit int) error {
 	s := &ns.Usage.Spare
 	if s.Searched == "" {
@@ -149,7 +149,7 @@ func (m *Machine) evictUntaken(ns *state.Namespace, wanted uint64, limit int) er
 	return nil
 }
 
-// evictFrom evicts a repository's oldest unclaimed packets until it has freed the requested number of bytes.
+// evictFrom evicts a repository's oldest packets that no group waits for, until it has freed the requested number of bytes.
 func (m *Machine) evictFrom(ns *state.Namespace, name []byte, wanted uint64, limit int) (*state.Eviction, error) {
 	r, err := m.state.LoadRepo(name)
 	if err != nil {

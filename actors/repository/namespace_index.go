@@ -43,7 +43,7 @@ func (m *Machine) isBusy(ns *state.Namespace) bool {
 	return ns.Cfg.ID == namespace.Default || ns.Active > MaxActiveGroups || slices.ContainsFunc(ns.Maintained, m.hasMaintenanceWork)
 }
 
-// indexRetention updates the index after a change to a namespace's retention or OldestMs.
+// indexRetention reschedules a namespace's next retention check, after its retention or its oldest packet has changed.
 func (m *Machine) indexRetention(ns *state.Namespace) {
 	x, old, due := &m.state.Overview, ns.Indexed.DueMs, ns.DueMs()
 	if old == due {

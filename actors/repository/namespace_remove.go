@@ -18,7 +18,7 @@ import (
 // are refused, and the namespace's groups are dropped. Remove commands then delete the groups'
 // records, the repositories, all other records, and last the namespace's own record.
 
-// compareDropped defines the sort order of state.Partition.DroppedNamespaces.
+// compareDropped orders deleted namespaces by the entry that deleted them, and then by id.
 func compareDropped(a, b *state.Namespace) int {
 	return cmp.Or(cmp.Compare(a.Removal.Since, b.Removal.Since), cmp.Compare(a.Cfg.ID, b.Cfg.ID))
 }

@@ -29,8 +29,8 @@ type OutputWrite struct {
 	Tag    uint64 // identifies this write's OutputOutcome in the entry's results
 }
 
-// OutputOutcome is the outcome of an OutputWrite. Code is OK, UnknownGroup, Stale if the lease does not cover the
-// packet, or Gap if the offset is above Size.
+// OutputOutcome is the outcome of an OutputWrite. Code is Stale if the lease does not cover the packet, and Gap if the write starts beyond
+// Size. Otherwise it is OK or UnknownGroup.
 type OutputOutcome struct {
 	Tag       uint64
 	Code      Code
@@ -163,9 +163,8 @@ func (o *packetOutput) delete() {
 	o.m.eff.delete(o.m.state.Keys.Output(o.g, o.repo, o.seq))
 }
 
-// renewLeasedOutputs restarts the time to live of the leased packets' outputs, so that the time counts from
-// the settlement, as for a result. Directly after a grant it also empties the outputs, so that readers notice
-// the new attempt even if the worker writes nothing.
+// renewLeasedOutputs restarts the time to live of the leased packets' live output. It runs at a settlement, so that output is kept as long as a
+// result. It also runs at a grant, and then empties the output, so that readers notice the new attempt even if the worker writes nothing.
 func (m *Machine) renewLeasedOutputs(g *state.Group, r *state.Repo, l *state.Lane) error {
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
 	for i := 0; i < len(list) && list[i].Info.Seq <= l.LeaseLast && err == nil; i++ { // the list may include redriven packets beyond the lease

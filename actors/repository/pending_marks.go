@@ -19,8 +19,8 @@ import (
 //   - AfterMarks decides whether a packet counts as waiting.
 //   - A packet that a seek will queue again does not expire before the walk reaches it (see heldExemptionMs).
 
-// skipIfMarked writes a skip record and returns true if a pending mark would skip the packet. Call it before
-// a waiting packet leaves its lane for another reason.
+// skipIfMarked checks whether an unfinished seek or purge would skip the packet. If so, it records the packet as skipped, and returns true.
+// Call it before a waiting packet leaves its lane for another reason.
 func (m *Machine) skipIfMarked(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, p *record.Packet) bool {
 	_, skipped := m.state.AfterMarks(g, r, l, priority, p, true)
 	if skipped == 0 || !m.state.LevelInstantMarks() {
@@ -30,7 +30,7 @@ func (m *Machine) skipIfMarked(g *state.Group, r *state.Repo, l *state.Lane, pri
 	return true
 }
 
-// freeLane ends the lane's lease, block, parking or back-off now, if a pending mark would end it later. Dead letters are kept.
+// freeLane ends the lane's lease, block, parking or back-off now, if an unfinished seek or purge would end it later. Dead letters are kept.
 func (m *Machine) freeLane(g *state.Group, r *state.Repo, l *state.Lane) error {
 	for priority := range Priority(Priorities) {
 		leased, blocked := l.Token != 0 && l.LeasePriority == priority, l.BlockedSeq != 0 && l.BlockedPriority == priority
@@ -59,7 +59,7 @@ func (m *Machine) freeLane(g *state.Group, r *state.Repo, l *state.Lane) error {
 	return nil
 }
 
-// loadFreedLane loads a repository and the group's lane, and calls freeLane. Commands that act on blocked or parked lanes use it.
+// loadFreedLane loads a lane, and ends any lease, block, parking or back-off that an unfinished seek or purge would end later.
 func (m *Machine) loadFreedLane(g *state.Group, name []byte) (r *state.Repo, l *state.Lane, err error) {
 	if r, l, err = m.state.LoadRepoLane(g, name); err != nil || !g.IsWalking() || invariant.Broken(invariant.MarkLeavesLane) {
 		return r, l, err
@@ -67,8 +67,8 @@ func (m *Machine) loadFreedLane(g *state.Group, name []byte) (r *state.Repo, l *
 	return r, l, m.freeLane(g, r, l)
 }
 
-// freeLeasedLanes revokes the leases that a new mark ends. It cannot wait for the walk, because the leader renews leases
-// without a command and could keep them open. The work is bounded, because the workers' credit limits the number of leases.
+// freeLeasedLanes revokes the leases that a new seek or purge ends. This cannot wait until the background pass reaches each lane, because
+// workers could renew the leases meanwhile. The work is bounded, because the workers' credit limits the number of leases.
 func (m *Machine) freeLeasedLanes(g *state.Group) error {
 	if err := m.storeTouched(); err != nil { // the scan must see the leases that this entry has granted
 		return err
@@ -85,8 +85,8 @@ func (m *Machine) freeLeasedLanes(g *state.Group) error {
 	return err
 }
 
-// heldExemptionMs returns for how long a pending seek protects a packet from expiry and retention, or 0. If
-// the packet expired before the walk queued it again, the group would get no dead letter for it.
+// heldExemptionMs returns for how long an unfinished seek protects a packet from expiry and retention, or 0. If the packet expired before
+// the seek has queued it again, the group would lose it without a dead letter.
 func (m *Machine) heldExemptionMs(r *state.Repo, p *record.Packet) int64 {
 	if m.state.LevelInstantMarks() && p.AcceptedMs >= m.state.NamespaceOf(r).HeldFromMs(r) {
 		return state.HeldRecheckMs

@@ -175,7 +175,8 @@ func TestSeekBackDeliversARepositoryThatIsBlockedAtItsFirstPacket(t *testing.T) 
 	testkit.Equal(t, "delivered, dead letters", answer(c.take(1, "r"), c.deadSeqs(1)), answer([]Seq{1, 2}, []Seq{1}))
 }
 
-// A mark that was stored below LevelInstantMarks also looks complete once the partition reaches that level.
+// A purge is stored at an older feature level, and the level rises before the purge reaches the blocked lane. The purge must count as
+// complete, so it must not remove the dead letter that is redriven next.
 func TestMarkFromBeforeLevel10LooksComplete(t *testing.T) {
 	c := newCluster(t)
 	c.do(settings(func(c *Config) { c.FeatureLevel = LevelManaged }, withPolicy(OrderBlock)))
@@ -189,14 +190,14 @@ func TestMarkFromBeforeLevel10LooksComplete(t *testing.T) {
 	testkit.Equal(t, "delivered", c.take(1, "r"), []Seq{2})
 }
 
-// markTwin is one of two partitions that get the same commands. They differ in when their walks run.
+// markTwin is one of two partitions that get the same commands. They differ in how soon their seeks and purges reach the lanes.
 type markTwin struct {
 	*testCluster
 	leases  map[GroupID]GrantResult
 	counted map[GroupID]Mark
 }
 
-// markTwins holds two partitions. The eager partition finishes each walk at once, and the lazy partition takes many steps.
+// markTwins holds two partitions. The eager one finishes each seek or purge at once, and the lazy one takes many steps.
 type markTwins struct {
 	t            *testing.T
 	rng          *rand.Rand
@@ -204,13 +205,13 @@ type markTwins struct {
 	kinds        map[Seq]string // the kind of each published packet
 	times        []int64
 	steps, marks int
-	// expiring gives some packets a time to live. Only one mark is then pending at a time, because a seek
-	// may still find an overdue packet that an earlier walk is about to delete.
+	// expiring gives some packets a time to live. The test then runs only one seek or purge at a time, because a seek may still find an
+	// expired packet that an unfinished earlier seek or purge is about to delete.
 	expiring bool
 	costly   bool // packets are also cancelled in one group, which leaves gaps
 }
 
-// TestPendingMarksLookComplete checks that every command and query has the same answer, whether a mark's walk is finished or pending.
+// TestPendingMarksLookComplete checks that every command and query has the same answer, whether or not a seek or purge has reached all lanes.
 func TestPendingMarksLookComplete(t *testing.T) {
 	for seed := *modelFirst; seed < *modelFirst+uint64(max(*modelSeeds, 15)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -335,7 +336,7 @@ func (c *markTwin) setPolicy(id GroupID, policy OrderPolicy, version uint64) any
 	return len(c.do(together(func(e *EntryBuilder) { e.AddSetGroup(&g) }, parkOf(100))).NewDeadLetters)
 }
 
-// withdraw cancels or erases a random packet. It picks only packets that all affected groups take, because a pending seek does not know kinds.
+// withdraw cancels or erases a random packet that every affected group takes. An unfinished seek cannot tell which kinds a group takes.
 func (w *markTwins) withdraw() {
 	x := Withdraw{Repo: []byte("r"), Seq: Seq(1 + w.rng.IntN(len(w.kinds)+1)), Kind: []byte("a")}
 	add := []func(*EntryBuilder, *Withdraw){(*EntryBuilder).AddCancel, (*EntryBuilder).AddErase}[w.rng.IntN(2)]

@@ -18,7 +18,7 @@ import (
 // each accepted or settled packet, and producers that alternate have kilobytes of ranges.
 const maxInlineRanges = 8
 
-// addProducer starts the state of a producer for which LoadProducer returned nil.
+// addProducer starts the state of a producer that is new to the repository, or whose state has expired.
 func (m *Machine) addProducer(r *state.Repo, id []byte, epoch uint64) *record.Producer {
 	s := &r.Producers
 	p, _ := s.Get(id) // LoadProducer has cached the record, if there is one

@@ -16,7 +16,7 @@ import (
 // more packets, its grants and settlements are refused, and no other group waits for it. Remove
 // commands then delete its records, a limited number per entry.
 
-// applyDropGroup moves a group to m.state.DeletedGroups.
+// applyDropGroup marks a group as deleted. Later commands remove its records.
 func (m *Machine) applyDropGroup(body []byte) error {
 	d := decode.New(body)
 	id := GroupID(d.Uvarint())
@@ -87,8 +87,8 @@ func (m *Machine) applyRemove(limit int) error {
 	return m.removeNamespaces(left)
 }
 
-// deleteCostlyRecords deletes a removed group's records in the tables that LevelCostly added. Range deletes are
-// safe, because only the expiry index refers to these records, and expiry checks skip deleted groups.
+// deleteCostlyRecords deletes a removed group's gaps, superseding records, loans and live output. Deleting whole key ranges is safe,
+// because only the expiry index refers to these records, and expiry checks skip deleted groups.
 func (m *Machine) deleteCostlyRecords(g *state.Group) {
 	for table := byte(record.TableGap); table <= record.TableOutputPage && m.state.LevelCostly(); table++ {
 		prefix := m.state.Keys.GroupPrefix(table, g.Cfg.ID)
@@ -125,8 +125,8 @@ func (m *Machine) removeResults(g *state.Group, limit int) (n int, done bool, er
 	return n, true, nil
 }
 
-// removeRecords deletes at most limit records whose keys start with prefix, continuing after
-// g.Removal.After. That cursor is a key without its leading bytes, which are passed as table.
+// removeRecords deletes a limited number of a removed group's records whose keys start with prefix. It continues after the last deleted
+// key, which is the argument `table` followed by g.Removal.After.
 func (m *Machine) removeRecords(g *state.Group, table, prefix []byte, limit int) (n int, done bool, err error) {
 	lower := prefix
 	if x := g.Removal.After; len(x) > 0 {

@@ -185,8 +185,8 @@ func (m *Machine) subtractRetained(r *state.Repo, priority Priority, t state.Pac
 	m.touchRepo(r)
 }
 
-// dropFirst deletes the first retained packet of a priority; x is its run. The run is not rewritten: raising
-// record.PriorityState.First marks the packet as deleted.
+// dropFirst deletes the first retained packet of a priority; x is the record that lists it. That record is not rewritten, because raising
+// the priority's first sequence is enough to mark the packet as deleted.
 func (m *Machine) dropFirst(r *state.Repo, priority Priority, x *record.Run, it *record.RunPacket) {
 	m.dropDeadline(r, priority, it)
 	if x.Last() == it.Seq {
@@ -198,7 +198,7 @@ func (m *Machine) dropFirst(r *state.Repo, priority Priority, x *record.Run, it 
 	r.Priorities[priority].First = it.Seq + 1
 }
 
-// dropOldest deletes the packet with the sequence record.PriorityState.First, if there is one.
+// dropOldest deletes the oldest retained packet of a priority, if there is one.
 func (m *Machine) dropOldest(r *state.Repo, priority Priority) error {
 	first := r.Priorities[priority].First
 	w := m.state.IterateRuns(r, nil, priority, first)
@@ -212,8 +212,8 @@ func (m *Machine) dropOldest(r *state.Repo, priority Priority) error {
 	return nil
 }
 
-// updateFirst sets record.PriorityState.First after the first packet was removed. rest is the remainder of
-// that packet's run.
+// updateFirst finds a priority's oldest retained packet after the previous oldest was removed. The last argument lists the packets that
+// followed the removed one in the same record.
 func (m *Machine) updateFirst(r *state.Repo, priority Priority, rest []record.RunPacket) error {
 	s := &r.Priorities[priority]
 	if s.Count > 0 && len(rest) == 0 {

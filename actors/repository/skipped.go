@@ -24,12 +24,12 @@ func (m *Machine) longestIDMs(r *state.Repo) int64 {
 	return ms
 }
 
-// storeSkipped writes a group's skip record under each of the packet's sequences.
+// storeSkipped records why a group has skipped a packet, under every sequence that the packet has had.
 func (m *Machine) storeSkipped(g *state.Group, r *state.Repo, p *record.Packet, cause SkipCause) {
 	m.storeUnprocessed(g, r, p.Seqs(), record.Outcome{Skipped: byte(cause)})
 }
 
-// storeUnprocessed completes a skip record, and stores it under the sequences of one packet.
+// storeUnprocessed records that a group will not process a packet, under each of the packet's sequences. x gives the cause.
 func (m *Machine) storeUnprocessed(g *state.Group, r *state.Repo, seqs []Seq, x record.Outcome) {
 	until := m.state.LogTimeMs + m.longestIDMs(r)
 	bucket := m.bucketForResult(g.Namespace, until)
@@ -48,12 +48,12 @@ func (m *Machine) storeUnprocessed(g *state.Group, r *state.Repo, seqs []Seq, x 
 	}
 }
 
-// mayHaveOldOutcomes reports whether a packet that waits for a group can have a result or a skip record.
+// mayHaveOldOutcomes reports whether a waiting packet may have been finished or skipped before, and may still have a record of that.
 func (m *Machine) mayHaveOldOutcomes(g *state.Group) bool {
 	return g.Walk != nil && m.state.LevelInstantMarks() && (g.Walk.Sought || g.Walk.SkippedUntilMs > m.state.LogTimeMs)
 }
 
-// forgetOutcomesOf calls forgetOutcomes for each sequence of one packet.
+// forgetOutcomesOf deletes a group's old results and records of skips for a packet, under every sequence that the packet has had.
 func (m *Machine) forgetOutcomesOf(g *state.Group, r *state.Repo, p *record.Packet) error {
 	for _, seq := range p.Seqs() { // use a separate scan for each sequence, because many other records may lie between them
 		if err := m.forgetOutcomes(g, r, []Seq{seq}); err != nil {
@@ -63,8 +63,8 @@ func (m *Machine) forgetOutcomesOf(g *state.Group, r *state.Repo, p *record.Pack
 	return nil
 }
 
-// forgetOutcomesOfRedriven deletes the old outcomes of the redriven packets that are being settled as done. Such
-// outcomes can exist, because a walk may skip or requeue the original packet while its redriven copy waits.
+// forgetOutcomesOfRedriven deletes the old outcomes of the redriven packets that are being settled as done. Such outcomes can exist,
+// because a seek or purge may skip or requeue the original packet while its redriven copy waits.
 func (m *Machine) forgetOutcomesOfRedriven(g *state.Group, r *state.Repo, l *state.Lane, through Seq) error {
 	cursor := l.Cursors[l.LeasePriority]
 	if l.Redriven[l.LeasePriority] == 0 || through <= cursor || !m.mayHaveOldOutcomes(g) {

@@ -32,7 +32,7 @@ func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects)
 	return nil
 }
 
-// spillWriter copies the ranges of one entry. It reads the entry only when the first range is needed.
+// spillWriter copies the still needed parts of one log entry into the state. It reads the entry only when the first part is copied.
 type spillWriter struct {
 	m    *Machine
 	read func() ([]byte, error)

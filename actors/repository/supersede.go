@@ -24,7 +24,7 @@ type arrival struct {
 	valuedPacket
 }
 
-// valuedPacket holds the data from which a waiting packet's Valued and metadata records are built.
+// valuedPacket describes a waiting packet that has the field by which its group supersedes packets (NewestBy).
 type valuedPacket struct {
 	priority   Priority
 	seq        Seq
@@ -44,7 +44,7 @@ type supersession struct {
 	gone       [Priorities][]Seq
 }
 
-// noteArrival adds the packet that was just accepted to m.arrivals, if it has a value in this group.
+// noteArrival adds a newly accepted packet to m.arrivals, if it has the field by which the group supersedes packets (NewestBy).
 func (m *Machine) noteArrival(g *state.Group, r *state.Repo, p *commandPacket) error {
 	if !m.state.Supersedes(g) {
 		return nil
@@ -59,7 +59,7 @@ func (m *Machine) noteArrival(g *state.Group, r *state.Repo, p *commandPacket) e
 	return m.rememberLatest(g, r, found.Hash, &parsed)
 }
 
-// compareArrivals compares the packets in m.arrivals with the repository's waiting packets. The new runs must already be stored.
+// compareArrivals lets the newly accepted packets supersede waiting packets with the same value. The new packets must already be stored.
 func (m *Machine) compareArrivals(r *state.Repo) (err error) {
 	slices.SortStableFunc(m.arrivals, func(a, b arrival) int { return cmp.Compare(a.g.Cfg.ID, b.g.Cfg.ID) })
 	for rest := m.arrivals; len(rest) > 0 && err == nil; {
@@ -77,7 +77,7 @@ func (m *Machine) compareArrivals(r *state.Repo) (err error) {
 	return err
 }
 
-// setValue stores a packet's record.Valued. v is the previous record, or nil. The count of superseded packets is kept.
+// setValue stores a packet's NewestBy value. v is its previous record, or nil. The count of packets that it has superseded is kept.
 func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Valued {
 	if v == nil {
 		v = &record.Valued{Priority: p.priority, Seq: p.seq, Oldest: p.seq, SinceMs: p.acceptedMs}
@@ -162,12 +162,11 @@ func (s *supersession) supersede(old, successor *record.Valued) {
 	m.wakeCallers(g, r, old.Seq)
 }
 
-// mayBeSuperseded is false below LevelCombined for a packet that is, or was, the dead letter that blocks its lane.
+// mayBeSuperseded is always true from LevelCombined on. Below that level, a packet that blocks or has blocked its lane is never superseded.
 func (m *Machine) mayBeSuperseded(l *state.Lane, v *record.Valued) bool {
 	return m.state.LevelCombined() || l.BlockedSeq != v.Seq && !l.IsRedrivenInPlace(v.Priority, v.Seq)
 }
 
-// finish takes the superseded packets out of the lane.
 func (s *supersession) finish() (err error) {
 	for priority := range Priority(Priorities) {
 		seqs := s.gone[priority]
@@ -192,7 +191,7 @@ func (s *supersession) finish() (err error) {
 	return nil
 }
 
-// supersedeOutdated supersedes the outdated packets of the lease that has just ended.
+// supersedeOutdated runs when a lease has ended. It supersedes those of its unsettled packets for which a newer packet has arrived.
 func (m *Machine) supersedeOutdated(g *state.Group, r *state.Repo, l *state.Lane) error {
 	if l.Valued == 0 || !m.state.Supersedes(g) || g.WillMove(r.ID) {
 		return nil
@@ -214,7 +213,7 @@ func (m *Machine) supersedeOutdated(g *state.Group, r *state.Repo, l *state.Lane
 	return s.finish()
 }
 
-// supersedeRevoked calls supersedeOutdated for each lease that a cancel or an erase has just revoked.
+// supersedeRevoked supersedes the packets that newer packets could not replace while leased, after a cancel or erase has revoked the leases.
 func (m *Machine) supersedeRevoked(r *state.Repo, revoked []Revocation) error {
 	for _, x := range revoked {
 		g := m.state.Group(x.Group)
@@ -247,7 +246,7 @@ func (m *Machine) deleteNewest(g *state.Group, r *state.Repo, l *state.Lane, v *
 	return err
 }
 
-// deleteValued deletes only the record.Valued. The metadata and the newest-packet record remain, because a successor inherits them.
+// deleteValued deletes the record of a packet's NewestBy value. Its other records remain, because the packet that replaces it inherits them.
 func (m *Machine) deleteValued(g *state.Group, r *state.Repo, l *state.Lane, v *record.Valued) {
 	m.eff.delete(m.state.Keys.Valued(g.Cfg.ID, r.ID, v.Priority, v.Seq))
 	if l.Valued--; l.LongestWait[v.Priority].Seq == v.Seq {
@@ -257,7 +256,7 @@ func (m *Machine) deleteValued(g *state.Group, r *state.Repo, l *state.Lane, v *
 	m.touchLane(g, r, l)
 }
 
-// forgetValues deletes all records of the packets in (after, upTo], which leave the lane without a successor.
+// forgetValues deletes the NewestBy records of the packets in (after, upTo]. Call it when they leave the lane without being superseded.
 func (m *Machine) forgetValues(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, after, upTo Seq) error {
 	list, err := m.state.ListValued(g, r, l, priority, after, upTo)
 	for i := 0; i < len(list) && err == nil; i++ {

@@ -194,7 +194,7 @@ func TestSeekBackRestoresPacketsBehindAWaitingOne(t *testing.T) {
 	}
 }
 
-// After a grant, the leader no longer lists the lane as ready. If the same entry makes the lane ready again, the leader needs an event.
+// One entry grants a lane and then ends that lease. The leader took the lane off its ready list for the grant, so Apply must report it ready.
 func TestLaneThatIsReadyAgainInTheEntryOfItsGrantHasAnEvent(t *testing.T) {
 	for name, then := range map[string]func(*testCluster) func(*EntryBuilder){
 		"stopped": func(*testCluster) func(*EntryBuilder) { return publishOf("r", valued("a", "", "")) },

@@ -80,7 +80,8 @@ func TestStopSupersededRevokesTheLease(t *testing.T) {
 	testkit.Equal(t, "attempt, packets", answer(x.Attempt, len(x.Packets), describeGranted(&open.Packets[1])), answer(uint32(1), 2, "3 for 1 from 2"))
 }
 
-// If the outdated packet stayed in the lane, it would be delivered after a successor that has a higher priority.
+// Packet 1 is leased when a high-priority packet with its value arrives. A cancel then revokes the lease. Packet 1 must be superseded now,
+// or it would be delivered after the newer packet.
 func TestOutdatedPacketOfARevokedLeaseIsSuperseded(t *testing.T) {
 	c := newCostlyCluster(t, newestBy("kind"))
 	c.push("a", "b")

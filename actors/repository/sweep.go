@@ -141,8 +141,8 @@ func (m *Machine) sweepRepo(r *state.Repo, at int64, limit int) (ended int, err 
 	return ended, nil
 }
 
-// sweepPriority expires a priority's oldest packets, up to the given limit. It returns the age index time of the
-// first remaining packet, or the log time if no packet remains.
+// sweepPriority expires a priority's oldest packets, up to the given limit. It returns the time under which the repository belongs in the
+// index by age. That is the log time if no packet remains, or if the limit was reached.
 func (m *Machine) sweepPriority(r *state.Repo, priority Priority, limit int) (ended int, oldest int64, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {

@@ -41,7 +41,7 @@ func (m *Machine) setTaker(r *state.Repo, id GroupID, listed bool) {
 	m.touchRepo(r)
 }
 
-// takePublished queues the last packet of m.newRuns[priority] for a group that filters by kind.
+// takePublished queues the packet that was just accepted for a group that filters by kind.
 func (m *Machine) takePublished(g *state.Group, r *state.Repo, priority Priority) error {
 	l, err := m.state.LoadLane(g, r)
 	if err != nil {
@@ -75,8 +75,8 @@ func (m *Machine) deleteTaken(g *state.Group, r *state.Repo, l *state.Lane, prio
 	}
 }
 
-// leaveLane removes a waiting published packet from a lane. The packet must not be the lane's head. The caller
-// must also remove the packet from its run, or add a gap.
+// leaveLane removes a waiting packet from the middle of a lane; it must not be the first. The caller must also delete the packet from the
+// repository, or record that the lane skips its sequence.
 func (m *Machine) leaveLane(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, h *record.Packet) error {
 	if g.HasCounted(r.ID, priority, h.Info.Seq, h.Ref.Index) {
 		m.subtractWaiting(g, priority, 1)

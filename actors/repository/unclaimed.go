@@ -39,8 +39,8 @@ func (m *Machine) advanceAndRelease(g *state.Group, r *state.Repo, l *state.Lane
 	return m.releasePassed(g, r, priority, list, sparse)
 }
 
-// releasePassed handles packets that have just left the group's lane. Each packet that no lane claims is deleted or
-// becomes a kept packet. If the list is sparse, other stored packets may lie between the listed packets.
+// releasePassed handles packets that have just left the group's lane. If no other group waits for a packet, it is deleted, or stays stored
+// for the namespace's keep time. Set sparse if other stored packets may lie between the listed ones.
 func (m *Machine) releasePassed(g *state.Group, r *state.Repo, priority Priority, list []record.Packet, sparse bool) error {
 	if len(list) == 0 {
 		return nil
@@ -103,7 +103,7 @@ func (m *Machine) deleteUnclaimed(r *state.Repo, priority Priority, seqs []Seq) 
 	return m.flushDrops(&dropBatch{r, priority, seqs})
 }
 
-// removeAndRelease is like removePriority, but also handles filters, gaps and kept packets.
+// removeAndRelease takes packets out of a deleted group's lane, up to the given limit, and deletes or keeps those that no other group needs.
 func (m *Machine) removeAndRelease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, limit int) (n int, done bool, err error) {
 	limit = max(limit, 1)
 	list, err := m.state.ListPublished(g, r, l, priority, l.Cursors[priority], math.MaxUint64, limit)
@@ -180,7 +180,7 @@ func (b *repoPublish) chooseEvictions(length int) (fits bool, err error) {
 	return fits, err
 }
 
-// evict deletes the packets that were chosen for this command, if any.
+// evict deletes the old packets that were chosen to make room for this command's packets, if any.
 func (b *repoPublish) evict() error {
 	e := b.eviction
 	if e == nil {

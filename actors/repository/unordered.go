@@ -16,15 +16,15 @@ import (
 // for ever, so that no sequence is used twice. An unordered repository is deleted once no record refers to
 // its sequences. Its first packet adds a record with the packet's id to the expiry index.
 
-// beginUnordered prepares an unordered repository for its first packet. From LevelCombined on, its sequences start above all
-// forgotten sequences, because the name may have been used before, and workers identify a packet by name and sequence.
+// beginUnordered prepares the repository of an unordered packet. A deleted repository may have had the same name, and workers identify a
+// packet by name and sequence. So from LevelCombined on, the sequences start above those of all deleted repositories.
 func (m *Machine) beginUnordered(r *state.Repo, packetID []byte) {
 	m.eff.set(m.state.Keys.Expiry(m.state.LogTimeMs+m.state.DedupWindowMs(r.ID), 0, r.ID, 0), packetID)
 	r.LastSeq = Seq(m.state.ForgottenSeq)
 }
 
-// unrecordedSeqs is the assumed bound on the sequences that were forgotten below LevelCombined. An unordered
-// repository uses one sequence for its packet, and one for each next packet and redrive.
+// unrecordedSeqs is assumed to exceed the sequences of all unordered repositories that were deleted below LevelCombined, which did not
+// record them. Such a repository uses one sequence for its packet, and one for each next packet and redrive.
 const unrecordedSeqs = 1_000_000
 
 func (m *Machine) raiseForgottenSeq(seq Seq) {
@@ -181,7 +181,7 @@ func (m *Machine) forgetRepo(ns *state.Namespace, r *state.Repo) error {
 	if err := m.deleteRepo(r); err != nil {
 		return err
 	}
-	// Cache empty lanes too, because the state still contains the deleted lanes until this entry's writes are committed.
+	// Cache the lanes as empty. Until this entry's writes are committed, a read from the state would still find the deleted lanes.
 	r, err := m.state.LoadRepo([]byte(r.ID))
 	for i := 0; i < len(ns.Groups) && err == nil; i++ {
 		_, err = m.state.CachedLane(ns.Groups[i], r)

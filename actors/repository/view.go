@@ -119,7 +119,7 @@ const (
 // KeyRange returns the range [lower, upper) of all keys of partition p.
 func KeyRange(p PartitionID) (lower, upper []byte) { return view.KeyRange(p) }
 
-// StepBack returns seq-n, but no less than the first sequence of seq's era.
+// StepBack returns seq-n, but does not go back across a restore, at which the sequences jump ahead.
 func StepBack(seq, n Seq) Seq { return view.StepBack(seq, n) }
 
 // ReadyCursorAt returns the cursor for ReadyLanes at which a priority's lanes start.

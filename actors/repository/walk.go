@@ -138,8 +138,8 @@ func (x *laneMover) moveForward() (done bool, err error) {
 	return n < limit, err
 }
 
-// skip writes skip records for the packets that the cursor is about to pass. A head that was redriven after the
-// mark's time must not be skipped, so it moves to the end of the lane.
+// skip records the listed packets as skipped by a seek or purge, before the cursor passes them. A packet that was redriven after the time
+// of the seek or purge must not be skipped, so it moves to the end of the lane.
 func (x *laneMover) skip(list []record.Packet) {
 	m, g, r, l := x.m, x.g, x.r, x.l
 	for i := 0; i < len(list) && m.state.LevelInstantMarks(); i++ {
@@ -230,9 +230,9 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	m, r, l, priority := x.m, x.r, x.l, x.priority
 	span, top := x.kinds.Find(r.ID, priority), m.state.UnreadThrough(x.g, r, l, priority)
-	// Stop if the leader has not read all relevant packets, because the cursor may have advanced since the step was
-	// planned. Packets newer than the mark are irrelevant in two cases. In a lane without a record, the filter has
-	// rejected them. Above the cursor, none of them has been removed from the lane.
+	// Stop if the leader has not read the kinds of all packets that matter, because the cursor may have advanced since it planned this step.
+	// Packets that arrived after the seek do not matter in two cases: if the lane has no record, the filter has rejected them all; and if
+	// they are above the cursor, they are still in the lane.
 	above, err := m.state.ListStored(r, priority, max(span.High, floor), top, 1)
 	if err != nil || len(above) > 0 && ((!l.Unstored || l.Dirty) && above[0].Info.Seq <= l.Cursors[priority] || above[0].Ref.Index <= x.mark.Index) {
 		return false, err
@@ -281,7 +281,7 @@ func (x *laneMover) selectMissing(list []record.Packet, span *state.KindSpan) (m
 	return missing, nil
 }
 
-// AddWalk adds a command that continues a group's walk. It requires [LevelManaged].
+// AddWalk adds the next step of a background pass over a group's lanes, such as a seek or a purge. It requires [LevelManaged].
 func (e *EntryBuilder) AddWalk(s *WalkStep) {
 	kinds := s.Kinds
 	if s.NeedsPayloads() {

@@ -44,8 +44,8 @@ type WithdrawOutcome struct {
 	// Groups has the stored names of the groups that lost the packet. Leased has those of them in
 	// which it was in flight.
 	Groups, Leased []string
-	// Walking is true if a cancel in one group had no effect, because a seek, a purge or the group's start has not
-	// reached the repository yet. The caller should repeat the cancel.
+	// Walking is true if a cancel in one group had no effect, because a background pass has not reached the repository yet. Such a pass
+	// follows a seek, a purge or the creation of the group. The caller should repeat the cancel.
 	Walking bool
 }
 
@@ -292,7 +292,7 @@ func (x *withdrawal) noteGroup(g *state.Group, seq Seq) {
 	x.record.Groups, x.removed = state.InsertSorted(x.record.Groups, g.Cfg.ID), true
 }
 
-// wakeCallers notifies the callers that wait for a removed packet. They otherwise notice only a change of the cursor (Effects.EachLaneChange).
+// wakeCallers wakes the callers that wait for a removed packet. They would not notice the removal, because the cursor does not move.
 func (m *Machine) wakeCallers(g *state.Group, r *state.Repo, seq Seq) {
 	m.eff.Results.withdrawnKeys = append(m.eff.Results.withdrawnKeys, state.CloneKey(m.state.Keys.Dead(g.Cfg.ID, r.ID, seq)))
 }

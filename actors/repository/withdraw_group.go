@@ -6,8 +6,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// cancelInGroup removes a packet from one group, and sets the outcome. It writes a skip record instead of a
-// cancellation, because the other groups are not affected.
+// cancelInGroup removes a packet from one group, and sets the outcome. It records the packet as skipped in that group, not as cancelled,
+// because the other groups are not affected.
 func (x *withdrawal) cancelInGroup(out *WithdrawOutcome) error {
 	m, r, g := x.m, x.r, x.m.state.Group(x.cmd.Group)
 	if err := x.find(); err != nil {

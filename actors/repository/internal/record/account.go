@@ -7,14 +7,14 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// Account records one partition's share of a group's limits, and how much of the share is used.
+// Account records the part of a group's cluster-wide limits that one partition has borrowed, and how much of it is used.
 type Account struct {
 	Loan           Loan
 	Leases, Trials uint64 // the used amounts of ResourceSlots and ResourceTrials
 	Packets, Cost  Window
 }
 
-// Merge merges a loan into the account (see Loan.Merge). Trials of an earlier hold no longer count.
+// Merge updates the account's loan from another copy. If that copy has a newer hold, the count of trial packets in flight is reset.
 func (a *Account) Merge(other Loan) {
 	if other.Hold.Follows(a.Loan.Hold) {
 		a.Trials = 0
@@ -38,7 +38,7 @@ func readAccount(d *decode.Decoder) *Account {
 // Period is the length of a Window in milliseconds. 0 means a second.
 type Period uint64
 
-// windowSteps is the number of steps in a period. The charges of one step expire together.
+// windowSteps is the number of time slices in a limit's period. All use within one slice stops counting at the same time.
 const windowSteps = 64
 
 // KeptMs returns how long a charge counts against the limit. The time is slightly longer than the period, because
@@ -92,8 +92,8 @@ func (w *Window) Charge(p Period, nowMs int64, n uint64) {
 	}
 }
 
-// Refund subtracts n from the charge that was made at atMs, unless the charge has expired. Subtracting from a
-// later step would make the sum too low once the original charge expires.
+// Refund subtracts n from the use that was recorded at atMs, unless that has expired. Subtracting from a later time would make the sum too
+// low once the original use expires.
 func (w *Window) Refund(p Period, atMs int64, n uint64) {
 	if i := slices.IndexFunc(*w, func(x windowStep) bool { return p.sameStep(x.atMs, atMs) }); i >= 0 {
 		(*w)[i].n -= min(n, (*w)[i].n)
@@ -116,7 +116,7 @@ func (w *Window) decode(d *decode.Decoder) {
 	}
 }
 
-// Charge is the amount that a lease added to its group's Account. It is immutable, because copies of a lane share it.
+// Charge is how much one lease counts against its group's limits. It is immutable, because copies of a lane share it.
 type Charge struct {
 	AtMs          int64
 	Packets, Cost uint64

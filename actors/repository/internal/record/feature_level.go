@@ -4,7 +4,7 @@ package record
 // the same entries and must reach the same state. So the code checks the level for each change, and keeps the old
 // rule too. The Feature constants of package meta have the same numbers.
 const (
-	// LevelCorrected makes Apply follow the corrected rules.
+	// LevelCorrected enables fixes to the rules of Apply, for example for expiry and for the names of new repositories.
 	LevelCorrected = 5
 	// LevelUncharged allows retries and returns that do not count as an attempt.
 	LevelUncharged = 6

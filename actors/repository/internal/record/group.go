@@ -14,10 +14,9 @@ type Group struct {
 	StartIndex uint64 // the group does not receive packets of entries up to this index
 	Backfill   []byte // the ready index covers repositories up to this escaped name; nil: all
 	StartCount StartCount
-	// NotWaiting is the number of packets that the partition ever accepted, minus the packets that wait for
-	// the group. The waiting count is not stored directly, because it would need a write for each packet. For
-	// a group with a filter, NotWaiting is the negated waiting count, so that packets which the filter
-	// rejects need no write.
+	// NotWaiting is the number of packets that the partition ever accepted, minus the packets that wait for the group. A publish raises both
+	// numbers, so it need not write this record. For a group with a filter, NotWaiting is the negated waiting count, so that packets which
+	// the filter rejects need no write.
 	NotWaiting [Priorities]uint64
 	Dead       uint64
 	Removal    Removal
@@ -92,7 +91,7 @@ func (g *Group) Decode(b []byte) error {
 // each backfill command counts some.
 type StartCount struct {
 	Until uint64 // packets of entries after this index are counted when they are accepted
-	// In the backfill's current repository, the packets up to this priority and sequence are counted.
+	// In the repository that is being counted, the packets up to this priority and sequence are done.
 	Priority Priority
 	Seq      Seq
 }

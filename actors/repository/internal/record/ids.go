@@ -42,7 +42,7 @@ type ID struct {
 	IDExtras
 }
 
-// IDExtras are the fields that LevelCombined added to ID. They are zero for most ids.
+// IDExtras are optional fields of a stored packet id. They require LevelCombined, and are zero for most ids.
 type IDExtras struct {
 	Origin        wire.Place // the source cluster and sequence, if a mirror copied the packet
 	ByContent     bool
@@ -73,7 +73,7 @@ func (x *ID) Decode(b []byte) error {
 	return nil
 }
 
-// ReadPlace reads a cluster and a sequence.
+// ReadPlace reads a reference to a packet: a cluster and a sequence.
 func ReadPlace(d *decode.Decoder) wire.Place {
 	return wire.Place{Cluster: d.Uvarint(), Seq: d.Uvarint()}
 }
@@ -100,5 +100,5 @@ func (c *IDCarry) Decode(b []byte) error {
 	return d.Err()
 }
 
-// IsAt reports whether the ids of b are being moved.
+// IsAt reports whether b is the bucket whose ids are being moved.
 func (c *IDCarry) IsAt(b *Bucket) bool { return c.Bucket == b.ID && c.EndMs == b.EndMs }

@@ -11,7 +11,7 @@ import (
 // built.
 type Keys struct {
 	Partition PartitionID
-	// TimeFloors holds a lower bound on the times in each time index. 0 is always valid.
+	// TimeFloors holds, for each table that is sorted by time, a time before which it is empty. Scans start there. 0 is always valid.
 	TimeFloors   [TableCount]int64
 	ParkingFloor ScanFloor // of the parking table
 	buf          []byte
@@ -38,26 +38,26 @@ func (k *Keys) Cancelled(repo string, seq Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(k.Table(TableCancelled), repo), uint64(seq)))
 }
 
-// Recheck returns the key of a check that housekeeping runs at the given log time. If seq is 0, the check covers
-// the repository's waiting ids. Otherwise it covers that packet's Cancellation.
+// Recheck returns the key of a task that checks, at the given log time, whether records can be deleted. If seq is 0, the task covers the
+// ids of the repository's waiting packets. Otherwise it covers the record of that packet's cancellation.
 func (k *Keys) Recheck(at int64, repo string, seq Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(k.timeKey(TableRecheck, at), repo), uint64(seq)))
 }
 
-// SharedBucket returns the key of a shared Bucket.
+// SharedBucket returns the key of a bucket of ids and results that the non-default namespaces share.
 func (k *Keys) SharedBucket(id uint32) []byte {
 	return k.keepKeyBuf(AppendU32(k.Table(TableSharedBucket), id))
 }
 
-// Kept returns the key of a KeptRange.
+// Kept returns the key of a range of settled packets that are still stored.
 func (k *Keys) Kept(x *KeptRange) []byte { return k.keepKeyBuf(x.AppendKey(k.Table(TableKept))) }
 
-// KeptAge returns a prefix in the index of kept packets.
+// KeptAge returns the key prefix for a namespace and a settlement time, in the index of settled packets that are still stored.
 func (k *Keys) KeptAge(id namespace.ID, at int64) []byte {
 	return k.keepKeyBuf(AppendU64(AppendU32(k.Table(TableKeptAge), uint32(id)), uint64(at)))
 }
 
-// KeptSince returns a range's key in the index of kept packets.
+// KeptSince returns the key of a range of settled packets in their index by settlement time.
 func (k *Keys) KeptSince(x *KeptRange, at int64) []byte {
 	return k.keepKeyBuf(x.AppendKey(k.KeptAge(namespace.Of(x.Repo), at)))
 }
@@ -80,22 +80,22 @@ func (k *Keys) Repo(repo string) []byte {
 	return k.keepKeyBuf(AppendRepo(k.Table(TableRepo), repo))
 }
 
-// RepoBytes is like Repo, but takes the name as a byte slice.
+// RepoBytes returns the key of a repository's record.
 func (k *Keys) RepoBytes(repo []byte) []byte {
 	return k.keepKeyBuf(AppendRepo(k.Table(TableRepo), repo))
 }
 
-// Fence returns the key of a Fence.
+// Fence returns the key of the record that holds a producer's minimum epoch.
 func (k *Keys) Fence(p string) []byte {
 	return k.keepKeyBuf(append(append(k.Table(TableMeta), MetaFence), p...))
 }
 
-// Manifest returns the key of the manifest of the entry at index i.
+// Manifest returns the key of the record that lists the packets of the raft entry at index i.
 func (k *Keys) Manifest(i uint64) []byte {
 	return k.keepKeyBuf(AppendU64(k.Table(TableManifest), i))
 }
 
-// Producer returns the key of a Producer that is not inline.
+// Producer returns the key of a producer that has a separate record, outside its repository's record.
 func (k *Keys) Producer(repo string, producer []byte) []byte {
 	return k.keepKeyBuf(append(AppendRepo(k.Table(TableProducer), repo), producer...))
 }
@@ -141,7 +141,7 @@ func (k *Keys) Deadline(at int64, repo string, r Priority, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(AppendRepo(k.timeKey(TableDeadline, at), repo), byte(r)), uint64(s)))
 }
 
-// Age returns the key of the n-th record that an entry adds to the age index.
+// Age returns the key of the n-th record that an entry adds to the index of packets by age.
 func (k *Keys) Age(at int64, index uint64, n uint32) []byte {
 	return k.keepKeyBuf(AppendU32(AppendU64(k.timeKey(TableAge, at), index), n))
 }
@@ -156,7 +156,7 @@ func (k *Keys) IdleProducer(at int64, repo string, producer []byte) []byte {
 	return k.keepKeyBuf(append(AppendRepo(k.timeKey(TableIdleProducer, at), repo), producer...))
 }
 
-// Spill returns the key of spilled payloads.
+// Spill returns the key of payloads that were copied from the log into the state.
 func (k *Keys) Spill(index uint64, base uint32, kind byte) []byte {
 	return k.keepKeyBuf(append(AppendU32(AppendU64(k.Table(TableSpill), index), base), kind))
 }
@@ -183,7 +183,7 @@ func (k *Keys) Redriven(g GroupID, repo string, r Priority, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(k.laneKey(TableRedriven, g, repo), byte(r)), uint64(s)))
 }
 
-// Parking returns the key of a lane's parking task, and lowers the table's scan floor to that key.
+// Parking returns the key of the task that parks a lane. It also makes sure that the next scan for such tasks starts at or before that key.
 func (k *Keys) Parking(g GroupID, repo string) []byte {
 	key := k.laneKey(TableParking, g, repo)
 	k.ParkingFloor.NoteWrite(key)
@@ -200,12 +200,12 @@ func (k *Keys) PayloadPrefix(ref *Ref) []byte {
 	return bytes.Clone(AppendU32(AppendU64(k.Table(TablePayload), ref.Index), ref.Offset))
 }
 
-// NamespaceAge returns the key of a namespace's age record, or a key prefix if suffix is incomplete.
+// NamespaceAge returns a key in a namespace's index of packets by age, or a key prefix if suffix is incomplete.
 func (k *Keys) NamespaceAge(id namespace.ID, suffix []byte) []byte {
 	return k.keepKeyBuf(append(AppendU32(k.Table(TableNamespaceAge), uint32(id)), suffix...))
 }
 
-// AgeOrder converts a key of TableNamespaceAge to the same record's key in TableAgeOrder.
+// AgeOrder converts a key in a namespace's index of packets by age to the matching key in the index across all namespaces.
 func (k *Keys) AgeOrder(key []byte) []byte {
 	suffix := key[len(key)-AgeSuffixLen:]
 	return k.keepKeyBuf(append(k.timeKey(TableAgeOrder, int64(binary.BigEndian.Uint64(suffix))), suffix[8:]...))
@@ -216,12 +216,12 @@ func (k *Keys) ScheduleTime(id uint64) []byte {
 	return k.keepKeyBuf(AppendU64(k.Table(TableScheduleTime), id))
 }
 
-// Taken returns the key of a taken packet. The key starts with the repository, so that a namespace's records form one range.
+// Taken returns the key that queues a packet for a group that filters by kind. The repository is first, so that a namespace is one range.
 func (k *Keys) Taken(g GroupID, repo string, r Priority, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(AppendU32(AppendRepo(k.Table(TableTaken), repo), uint32(g)), byte(r)), uint64(s)))
 }
 
-// WaitingID returns the key of a packet id in the table of waiting ids.
+// WaitingID returns the key under which an id is remembered outside the dedup buckets, for example while its packet waits.
 func (k *Keys) WaitingID(repo string, id []byte) []byte {
 	return k.keepKeyBuf(append(AppendRepo(k.Table(TableWaitingID), repo), id...))
 }
@@ -236,22 +236,22 @@ func (k *Keys) Gap(g GroupID, repo string, r Priority, last Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(k.laneKey(TableGap, g, repo), byte(r)), uint64(last)))
 }
 
-// Valued returns the key of a packet's Valued record.
+// Valued returns the key of the record that holds a waiting packet's NewestBy value.
 func (k *Keys) Valued(g GroupID, repo string, r Priority, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(k.laneKey(TableNewest, g, repo), 'p', byte(r)), uint64(s)))
 }
 
-// Newest returns the key of the record that points to the lane's newest packet with the given value.
+// Newest returns the key of the record that points to the lane's newest packet with the given NewestBy value.
 func (k *Keys) Newest(g GroupID, repo string, hash ValueHash) []byte {
 	return k.keepKeyBuf(append(append(k.laneKey(TableNewest, g, repo), 'v'), hash[:]...))
 }
 
-// OldestMetadata returns the key of the stored Metadata of the packet that Valued.Oldest refers to.
+// OldestMetadata returns the key of a copy of packet s's metadata. The copy is delivered with the packet that supersedes s.
 func (k *Keys) OldestMetadata(g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(k.laneKey(TableNewest, g, repo), 'm'), uint64(s)))
 }
 
-// Borrower returns the key of a Borrower.
+// Borrower returns the key of the record of what partition p has borrowed of a group's limits.
 func (k *Keys) Borrower(g GroupID, p PartitionID) []byte {
 	return k.keepKeyBuf(AppendU32(AppendU32(k.Table(TableBorrower), uint32(g)), uint32(p)))
 }

@@ -38,7 +38,7 @@ type Lane struct {
 	LaneExtras
 }
 
-// Flags of a lane's record. laneHead and laneReady are shifted left by the priority.
+// Flags of a lane's record. laneHead and laneReady each start a group of three bits, one for each priority.
 const (
 	laneHead   = 1 << 0
 	laneReady  = 1 << 3

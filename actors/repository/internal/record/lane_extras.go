@@ -12,7 +12,7 @@ type LaneExtras struct {
 	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from LevelCombined on
 }
 
-// Wait identifies a waiting packet, and holds the start of its wait (Valued.SinceMs).
+// Wait identifies a waiting packet, and holds the time since which it, or the oldest packet that it has superseded, has waited.
 type Wait struct {
 	Seq     Seq
 	SinceMs int64
@@ -51,8 +51,8 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 }
 
-// Gap is a range of sequences above a lane's cursor whose published packets do not wait in this lane. A gap covers
-// one priority. Last is stored in the record's key, and First in its value.
+// Gap is a range of sequences above a lane's cursor that the lane skips, because their packets were superseded or cancelled in this group.
+// A gap covers one priority. Last is stored in the record's key, and First in its value.
 type Gap struct{ First, Last Seq }
 
 // Append appends the encoding to b.

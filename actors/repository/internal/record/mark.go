@@ -26,18 +26,18 @@ type MarkKind uint8
 const (
 	MarkSeek  MarkKind = 1
 	MarkPurge MarkKind = 2
-	// MarkCompare compares the waiting packets by Newest.NewestBy. Only Apply creates it.
+	// MarkCompare is a pass that supersedes waiting packets if a newer one has the same NewestBy value. Only Apply creates it.
 	MarkCompare MarkKind = 3
 )
 
-// Walk holds a group's marks. Each mark gets its own walk over the repositories, and the oldest mark goes first (see
+// Walk holds a group's seeks and purges ("marks"). Each is applied in a background pass over all repositories, the oldest first (see
 // walk.go in package repository).
 type Walk struct {
 	Requests []uint64 // of the latest marks, oldest first
 	Sought   bool     // the group had a seek, which replaces its start
 	Pending  []Mark   // Mark.Index is the entry that stored a seek, or the entry that started the walk of a MarkCompare
-	// At and Priority are the position of the walk for Pending[0]. The walk has finished all earlier repositories, and
-	// the earlier priorities of this repository.
+	// At and Priority are the position of the pass that applies Pending[0]. It has finished all repositories before At, and the earlier
+	// priorities of At.
 	At       string
 	Priority Priority
 	Moving   bool // the walk is being applied; not stored
@@ -46,8 +46,8 @@ type Walk struct {
 	SoughtMs       int64 // the time of the latest seek's last step, which restarts the group's time to live
 	SkippedUntilMs int64 // the time at which the group's last skip record expires
 
-	// Compared is the sequence that the walk has reached in reading the payloads of the current repository and priority.
-	// MarkCompare reads upwards. From LevelCombined on, a seek of a group that filters by kind reads downwards.
+	// Compared is the sequence that the pass has reached in reading the payloads of the current repository and priority. MarkCompare reads
+	// upwards. From LevelCombined on, a seek of a group that filters by kind reads downwards.
 	Compared Seq
 }
 
@@ -71,8 +71,8 @@ func (x *Mark) Decode(d *decode.Decoder) {
 	}
 }
 
-// Passes reports whether the mark removes a waiting packet from its lane. The removed packets are always at the
-// front of their priority's queue, because log time never decreases.
+// Passes reports whether this seek or purge removes a waiting packet from its lane. The removed packets are always at the front of their
+// priority's queue, because they are chosen by age, and the queue is in order of arrival.
 func (x *Mark) Passes(p *Packet) bool {
 	switch {
 	case x.Kind == MarkCompare:

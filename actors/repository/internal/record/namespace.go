@@ -90,11 +90,11 @@ type DiskUsage struct {
 	Spare     SpareBytes
 }
 
-// SpareBytes is the part of a namespace's record that concerns its unclaimed packets.
+// SpareBytes holds an upper bound (Count) on a namespace's evictable bytes: those of packets that no group waits for.
 type SpareBytes struct {
 	Count uint64
-	// Searched is the escaped repository name after which the search for untaken packets continues. Unfound
-	// is the value of Count at the start of the search, minus the bytes that were evicted since.
+	// Searched is the escaped repository name after which the search for evictable packets continues. Unfound is the value of Count at the
+	// start of the search, minus the bytes that were evicted since.
 	Searched string
 	Unfound  uint64
 }

@@ -102,20 +102,20 @@ type Valued struct {
 	ValuedExtras
 }
 
-// ValuedExtras are the fields that LevelCombined added to Valued. They are zero for most packets.
+// ValuedExtras are optional fields of a packet's record for superseding. They require LevelCombined, and are zero for most packets.
 type ValuedExtras struct {
 	Age   wire.Place // the packet from which this packet inherits its age; zero if this packet was sent directly
 	TTLMs uint64
-	// PeerPriority and PeerSeq name an earlier packet with the same value, if neither outdates the other.
+	// PeerPriority and PeerSeq name an earlier packet with the same value, if it is unknown which of the two is newer.
 	PeerPriority Priority
 	PeerSeq      Seq
 }
 
-// HasValue reports whether the packet takes part in comparisons and in the debounce.
+// HasValue reports whether the packet has the NewestBy field. Without it, the packet is neither superseded nor debounced.
 func (v *Valued) HasValue() bool { return v.Hash != ValueHash{} }
 
-// Outdates reports whether v is certainly newer than w. The order is unknown if both inherit their age from the
-// same packet, or from packets of different clusters.
+// Outdates reports whether v is certainly newer than w. A packet that a settlement or a mirror published is as old as the packet that it
+// stems from. The order is unknown if both stem from the same packet, or from packets of different clusters.
 func (v *Valued) Outdates(w *Valued) bool {
 	if v.Seq > w.Seq && v.Age.IsZero() || w.Seq > v.Seq && w.Age.IsZero() {
 		return v.Seq > w.Seq // a packet that was sent directly is newer than all packets with a lower sequence

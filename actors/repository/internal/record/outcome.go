@@ -7,7 +7,7 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// Outcome is a record of the table of results: a worker's result, a redirect, or a skip record.
+// Outcome is a stored result. It holds a worker's result, a pointer to another sequence's result, or the reason why a packet was skipped.
 type Outcome struct {
 	Flags     byte
 	UntilMs   int64  // log time at which it expires

@@ -10,8 +10,7 @@ import (
 type Stats struct {
 	PacketCounts // of the default namespace
 	NextBucket   uint32
-	// SweptMs is the time in the age index at which a sweep by bytes continues. No older packet can currently be
-	// removed.
+	// SweptMs is the packet time at which the next deletion for the size limit continues. No older packet can currently be removed.
 	SweptMs int64
 }
 

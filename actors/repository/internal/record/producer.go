@@ -62,7 +62,7 @@ func (s *ProducerSet) SetOther(id string, p *Producer) {
 // each range's sequence as a delta from the end of the previous range.
 func (p *Producer) Append(b []byte) []byte { return p.appendFields(append(b, Version1), 0) }
 
-// appendFields is like Append, but omits the version. It stores the time as a delta from sinceMs.
+// appendFields encodes the producer without a version byte. It stores the time as a delta from sinceMs.
 func (p *Producer) appendFields(b []byte, sinceMs int64) []byte {
 	b = binary.AppendUvarint(b, p.Epoch)
 	b = binary.AppendUvarint(b, p.Last)

@@ -78,10 +78,10 @@ func (h *Hold) Follows(other Hold) bool {
 	return h.Resumes > other.Resumes || h.Resumes == other.Resumes && h.Epoch > other.Epoch
 }
 
-// HoldAnswers is the number of finished trial packets after which a hold ends.
+// HoldAnswers is how many trial packets must be finished after a group hold before deliveries return to full speed.
 const HoldAnswers = 32
 
-// Trials returns how many packets may be in flight once the hold's time has passed, or 0 if the hold is over.
+// Trials returns how many packets may be in flight while deliveries ramp up after a hold. It returns 0 if there is no such ramp-up.
 func (h *Hold) Trials() uint64 {
 	if h.Epoch == 0 || h.Answers >= HoldAnswers {
 		return 0
@@ -89,9 +89,9 @@ func (h *Hold) Trials() uint64 {
 	return 1 + h.Answers
 }
 
-// Loan is the share of a group's limits that the home partition has lent to one partition. Its counters only grow,
-// and both sides keep the highest values that they have seen. So a lost, repeated or late message does no harm.
-// The counters of ResourceTrials restart with each hold.
+// Loan is the part of a group's cluster-wide limits that one partition has borrowed. Its counters only grow, and the lender and the
+// borrower both keep the highest values that they have seen. So a lost, repeated or late message does no harm. Only the counters for trial
+// packets restart, with each hold.
 type Loan struct {
 	Lent     Amount // the total lent so far; only the home partition increases it
 	Returned Amount // the total returned so far; only the borrowing partition increases it
@@ -145,11 +145,11 @@ func (l *Loan) Decode(b []byte) error {
 	return nil
 }
 
-// Borrower is the record that a group's home partition keeps about one borrowing partition.
+// Borrower is the record that the partition that lends a group's limits keeps about one borrowing partition.
 type Borrower struct {
 	Loan
-	// Used is the usage that the partition reported at the log time UsedMs. It can exceed the share, because a packet
-	// may cost more than expected, and leases may have started before the limit was set.
+	// Used is the usage that the partition reported at the log time UsedMs. It can exceed the loan, because a packet may cost more than
+	// expected, and leases may have started before the limit was set.
 	Used   Amount
 	UsedMs int64
 }

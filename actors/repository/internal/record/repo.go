@@ -14,7 +14,7 @@ type PriorityState struct {
 	Delayed uint64 // retained packets with deliver_after
 }
 
-// AllInline reports whether all retained packets of the repository are inline.
+// AllInline reports whether all retained packets of the repository are described in its own record, rather than in separate records.
 func (r *Repo) AllInline() bool { return uint64(r.Inline.N) == r.RetainedPackets() }
 
 // Repo is a repository's record.
@@ -124,7 +124,7 @@ func (r *Repo) Decode(b []byte) error {
 	return r.Producers.Inline.decodeFields(&d, r.AgeIndexMs)
 }
 
-// HasTakers reports whether a group that filters by kind has unsettled packets.
+// HasTakers reports whether any lane needs only some of the packets above its cursor, because it filters by kind or skips some sequences.
 func (r *Repo) HasTakers() bool { return r.Takers != nil }
 
 // Flags of a repository's record.
@@ -137,7 +137,7 @@ const (
 	repoHasWaitingIDs     = 1 << 7
 )
 
-// HasInline reports whether an encoded repository has inline runs. It also returns true if the record is too short to have flags.
+// HasInline reports whether a repository's encoded record itself lists packets. It also returns true if the record is too short to tell.
 func HasInline(record []byte) bool { return len(record) < 2 || record[1]&repoHasInlineRuns != 0 }
 
 // Takers is the part of a repository's record for lanes whose cursors do not show which packets they need.

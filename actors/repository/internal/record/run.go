@@ -28,7 +28,7 @@ type Run struct {
 	Packets    []RunPacket
 }
 
-// RunPacket is one packet of a Run. Offset, Length, Saved and CRC are as in Ref.
+// RunPacket is one packet of a Run. Offset and Length locate its payload in the raft entry. Saved is the bytes saved by compression.
 type RunPacket struct {
 	Seq         Seq
 	Offset      uint32
@@ -158,7 +158,7 @@ type Packet struct {
 // Seqs lists a packet's current and earlier sequences, newest first.
 func (p *Packet) Seqs() []Seq { return AllSeqs(p.Info.Seq, p.RedriveOf, p.EarlierSeqs) }
 
-// AppendTaken encodes x as a Run with a single packet.
+// AppendTaken encodes the record that queues x for a group that filters by kind. Its format is a Run with a single packet.
 func AppendTaken(b []byte, x *Packet) []byte {
 	one := Run{Index: x.Ref.Index, AcceptedMs: x.AcceptedMs, Base: x.Ref.Base, End: x.Info.Offset + x.Info.Length, Packets: []RunPacket{x.Info}}
 	return one.Append(b)

@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// ManifestRun is an element of an entry's manifest, which lists the entry's runs so that a spill finds
-// them without a scan.
+// ManifestRun names a range of packets that a raft entry has published. Each entry's ranges are stored in one record, so that its payloads
+// can be copied from the log without a scan.
 type ManifestRun struct {
 	Repo        []byte
 	Priority    Priority
@@ -42,7 +42,7 @@ func PayloadIn(record []byte, ref Ref) (data []byte, ok bool) {
 	return data, true
 }
 
-// BytesIn is like PayloadIn, but also returns a payload that was blanked.
+// BytesIn returns a payload's bytes within a record copied from the log, even if an erase has zeroed them. ok is false if it is not there.
 func BytesIn(record []byte, ref Ref) (data []byte, ok bool) {
 	if len(record) < 4 {
 		return nil, false
@@ -71,8 +71,8 @@ func BlankGaps(record []byte, packets []RunPacket) {
 	clear(data[from:])
 }
 
-// isBlanked reports whether BlankGaps has zeroed a payload. Such a payload must be treated as deleted, because a
-// reader that still has its Ref would otherwise report the replica as damaged.
+// isBlanked reports whether a payload was overwritten with zeros by an erase. Such a payload must count as deleted. Otherwise a reader that
+// still has its Ref would see a wrong checksum, and report the replica as damaged.
 func isBlanked(data []byte, ref Ref) bool {
 	return len(data) > 0 && !slices.ContainsFunc(data, func(b byte) bool { return b != 0 }) &&
 		crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) != ref.CRC

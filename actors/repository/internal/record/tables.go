@@ -80,8 +80,7 @@ const (
 	SpillSingle = 1
 )
 
-// IDHashOffset is the offset in an id's key after the bucket number. The rest of the key is the
-// same in every bucket.
+// IDHashOffset is where the hashed part of a packet id's key begins. That part follows the bucket number, so it is the same in every bucket.
 const IDHashOffset = 7
 
 // RepoHashOffset is the offset of the name in a repository's key.
@@ -150,7 +149,7 @@ func SplitSeq(k []byte) (repo []byte, seq Seq, ok bool) {
 	return repo, LastSeqOf(rest), true
 }
 
-// SplitPrioritySeq is like SplitSeq, for a key that has a priority before the sequence.
+// SplitPrioritySeq decodes the end of a key that consists of a repository, a priority and a sequence.
 func SplitPrioritySeq(k []byte) (repo []byte, priority Priority, seq Seq, ok bool) {
 	repo, rest, ok := SplitRepo(k)
 	if !ok || len(rest) != 9 || rest[0] >= Priorities {

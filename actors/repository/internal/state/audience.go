@@ -21,8 +21,8 @@ type filterIndex struct {
 	Kinds      *kindIndex // of the groups that filter only by kind
 }
 
-// Audience holds the groups that take a class of repositories. Its lists are sorted by id, and never
-// change.
+// Audience holds the groups that receive a repository's packets. Repositories that match the same filter patterns share one Audience. Its
+// lists are sorted by id, and never change.
 type Audience struct {
 	Index    *filterIndex // the audience is outdated when its namespace has another index
 	ByCursor []*Group     // groups that take every packet, with or without a filter
@@ -58,7 +58,7 @@ func (s *selection) removeGroup(g *Group) {
 	s.EndWalking(g)
 }
 
-// BeginWalking adds g to s.Walking. The list is sorted by id, because a restarted replica does not know the order of the marks.
+// BeginWalking lists g as having an unfinished seek or purge. The list is sorted by id, so that a restarted replica has the same order.
 func (s *selection) BeginWalking(g *Group) { s.Walking = insertGroup(s.Walking, g) }
 
 func (s *selection) EndWalking(g *Group) {
@@ -132,7 +132,7 @@ func (ns *Namespace) AudienceOf(r *Repo) *Audience {
 	return r.audience
 }
 
-// GroupsOfKind returns the audience's groups whose kind filter matches the given kind. The result is split into two lists.
+// GroupsOfKind returns the groups in a whose kind filter matches the given kind. The result is split into two lists.
 func (a *Audience) GroupsOfKind(kind []byte) (lists [2][]*Group) {
 	for i, x := range [...]*kindIndex{a.Index.Kinds, a.Kinds} {
 		if x != nil {
@@ -142,7 +142,7 @@ func (a *Audience) GroupsOfKind(kind []byte) (lists [2][]*Group) {
 	return lists
 }
 
-// TakersBound caches the result of MaxFilteredTakers.
+// TakersBound caches an upper bound on how many groups with a filter can receive one packet.
 type TakersBound struct {
 	SettingsIndex uint64
 	Known         bool

@@ -34,8 +34,7 @@ func NewBloom(expected int) *Bloom {
 	return &Bloom{firstCapacity: min(max(expected, MinSegmentKeys), maxSegmentKeys)}
 }
 
-// HashKeySuffix hashes the end of a key. The suffix starts at record.IDHashOffset in an id's key, and at
-// record.RepoHashOffset in a repository's key.
+// HashKeySuffix hashes the end of a key for a Bloom filter. Pass the part from record.IDHashOffset or record.RepoHashOffset on.
 func HashKeySuffix(tail []byte) uint64 { return xxhash.Sum64(tail) }
 
 func newBloomSegment(ids int) bloomSegment {

@@ -11,14 +11,14 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Comparison identifies the walk to which a step's values belong. It is zero if the walk does not compare packets.
+// Comparison identifies a background pass that supersedes outdated packets, so that Apply can ignore values read for another pass.
 type Comparison struct {
 	Index         uint64
 	By            string
 	LevelCombined bool // true if the values follow the rules of LevelCombined
 }
 
-// ComparisonOf returns the comparison of a group's first pending mark, or zero for another kind of mark.
+// ComparisonOf identifies the group's current pass if that pass supersedes outdated packets. For a seek or a purge it returns zero.
 func (st *Partition) ComparisonOf(g *Group) Comparison {
 	if x := &g.Walk.Pending[0]; x.Kind == record.MarkCompare {
 		return Comparison{x.Index, g.Cfg.NewestBy, st.LevelCombined()}
@@ -60,7 +60,7 @@ func readFoundValue(d *decode.Decoder, c Comparison) (v FoundValue) {
 	return v
 }
 
-// AddValue adds a packet to the span, if its payload has a value.
+// AddValue adds a packet and its NewestBy value to s, if the payload has that field.
 func (s *KindSpan) AddValue(seq record.Seq, c Comparison, raw []byte) {
 	var p wire.Packet
 	_ = p.Parse(raw) // the packet was validated when it was published
@@ -69,10 +69,10 @@ func (s *KindSpan) AddValue(seq record.Seq, c Comparison, raw []byte) {
 	}
 }
 
-// KindFindings says which stored packets a group takes. It is sorted by repository and priority.
+// KindFindings lists the stored packets whose kinds match a group's filter. It is sorted by repository and priority.
 type KindFindings []KindSpan
 
-// KindSpan covers all stored packets of a priority in (Low, High].
+// KindSpan lists in Taken which of a priority's stored packets in (Low, High] match a group's filter.
 type KindSpan struct {
 	Repo      string
 	Priority  record.Priority

@@ -48,9 +48,9 @@ func (g *Group) IsDormant() bool {
 	return g.Backfill != nil && len(g.Backfill) == 0 && g.CanBeDormant()
 }
 
-// CanBeDormant reports whether a publish may skip the group's lanes. It returns false if the group has a late start,
-// a filter or a variant match, because these need lane records. It also returns false if the group has a time to
-// live, because expired packets are found through the ready index.
+// CanBeDormant reports whether a publish may skip updating the group's lanes while it has no workers. It may not if the group skips old
+// packets, has a filter or routes by metadata, because these need lane records. It may not with a time to live either, because expired
+// packets are found through the index of ready lanes.
 func (g *Group) CanBeDormant() bool {
 	return g.Cfg.Start == record.StartEarliest && !g.IsFiltered() && g.Cfg.Variant.MatchName == "" && g.Cfg.TimeToLiveMs == 0
 }
@@ -65,8 +65,8 @@ func (g *Group) NeedsBackfill() bool {
 	return g.Backfill != nil && (len(g.Backfill) > 0 || g.Cfg.TimeToLiveMs != 0 || g.Cfg.Start == record.StartTime)
 }
 
-// HasCounted reports whether the group's waiting count includes a waiting packet. The last argument is the index of
-// the packet's entry.
+// HasCounted reports whether the group's waiting count includes a packet yet. A group that starts at a past time counts the older packets
+// gradually. The last argument is the index of the packet's raft entry.
 func (g *Group) HasCounted(repo string, priority record.Priority, seq record.Seq, index uint64) bool {
 	return g.Backfill == nil || g.Cfg.Start != record.StartTime || index > g.StartCount.Until || g.countReached(repo, priority, seq)
 }

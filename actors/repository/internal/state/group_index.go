@@ -50,7 +50,7 @@ func (ns *Namespace) RemoveGroup(g *Group) {
 	ns.Summarise(g)
 }
 
-// Summarise updates the summary after a change to a group, and reports whether the summary changed.
+// Summarise updates the counts of active groups and the list of groups that need maintenance. It reports whether g has changed them.
 func (s *groupSummary) Summarise(g *Group) bool {
 	old, live := g.Summarised, g.Removal.Since == 0
 	now := summarisedGroup{active: live && !g.IsDormant(), Maintained: live && g.needsMaintenance(), Dead: old.Dead}
@@ -70,8 +70,8 @@ func (s *groupSummary) Summarise(g *Group) bool {
 	return true
 }
 
-// HeldDeadLetters is an element of Partition.DeadByGroup. It repeats a part of the group's record, so that
-// the metrics need not decode packed namespaces.
+// HeldDeadLetters is one group's number of dead letters. It repeats a part of the group's record, so that the metrics need not decode the
+// records of idle namespaces.
 type HeldDeadLetters struct {
 	Group string // the stored name
 	Count uint64

@@ -22,7 +22,7 @@ func (st *Partition) SearchGroup(id record.GroupID) (at int, found bool) {
 	return low, low < len(st.GroupSlots) && st.GroupSlots[low].ID == id
 }
 
-// GroupSlot returns the slot of a group that exists.
+// GroupSlot returns a group's element in the list of all groups. The group must exist.
 func (st *Partition) GroupSlot(id record.GroupID) *GroupSlot {
 	at, _ := st.SearchGroup(id)
 	return &st.GroupSlots[at]
@@ -73,8 +73,8 @@ func (st *Partition) peekGroup(slot *GroupSlot, copies map[namespace.ID]*Namespa
 	return ns.Groups[at]
 }
 
-// BusyGroups yields the groups of the busy namespaces that need maintenance, sorted by namespace and id. Changes by
-// the current entry are visible only for groups that the entry has set or dropped.
+// BusyGroups yields the groups that need maintenance commands, sorted by namespace and id. Changes by the current entry are visible only
+// for groups that the entry has configured or deleted.
 func (st *Partition) BusyGroups() iter.Seq[*Group] {
 	return func(yield func(*Group) bool) {
 		for _, ns := range st.Overview.Busy {

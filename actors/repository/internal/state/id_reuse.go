@@ -65,8 +65,9 @@ func (st *Partition) waitsOrIsDone(g *Group, r *Repo, seq record.Seq, now int64)
 	return dead.Seq == 0 || dead.Seq == l.BlockedSeq, err
 }
 
-// With NewestBy, if the contents A, B, A are published, A must be delivered last, even if the first two packets are settled. So
-// the latest packet with each value is recorded like a packet id. Recording starts at the first packet with an id by content.
+// A group with NewestBy must process the newest packet last. If the contents A, B, A are published with content-derived ids, the second A
+// must therefore not count as a duplicate. To detect this case, the latest packet with each value is recorded like a packet id. Recording
+// starts at the first packet with a content-derived id.
 
 // LatestID returns the id under which a group records the latest packet with p's value. The id differs for each step in
 // a chain of next packets. It also differs for each version of the settings, because packets that arrive under another

@@ -74,7 +74,7 @@ func (st *Partition) readID(b *DedupBucket, key []byte) (x record.ID, ok bool, e
 	return x, err == nil, err
 }
 
-// SharedBucket returns a shared bucket, or nil if it was dropped.
+// SharedBucket returns one of the buckets of ids and results that the non-default namespaces share, or nil if it was dropped.
 func (st *Partition) SharedBucket(id uint32) *DedupBucket {
 	at, found := slices.BinarySearchFunc(st.SharedBuckets, id, func(b DedupBucket, id uint32) int { return cmp.Compare(b.ID, id) })
 	if !found {
@@ -125,7 +125,7 @@ func (st *Partition) AllBuckets() []*DedupBucket {
 	return all
 }
 
-// IsRemembered reports whether an id in the table of waiting ids is still valid even if its packet no longer waits.
+// IsRemembered reports whether an id that is stored outside the buckets is still within its dedup window, so that it counts as known.
 func (st *Partition) IsRemembered(r *Repo, x record.ID, now int64) bool {
 	return st.LevelInstantMarks() && x.AtMs+st.DedupWindowMs(r.ID) > now
 }
@@ -188,8 +188,8 @@ func (w *WaitCheck) Waits(seq record.Seq) (bool, error) {
 	return found, err
 }
 
-// ListRedriven fills w.Redriven on its first call. It lists at most MaxRedrivenSearched packets for each lane and
-// priority. The same limit applies when results and lookups search for a redriven packet.
+// ListRedriven fills w.Redriven, on its first call, with the original sequences of the repository's waiting redriven packets. It lists at
+// most MaxRedrivenSearched packets for each lane and priority, the same limit as for results and lookups.
 func (w *WaitCheck) ListRedriven() error {
 	if w.Listed {
 		return nil

@@ -70,7 +70,7 @@ func (l *Lane) Leaseholder() record.Worker {
 	return record.Worker{Name: cmp.Or(l.Worker.Name, l.Session), Version: l.Worker.Version}
 }
 
-// MatchesVariant reports whether a packet of the lane has matched the variant's current epoch.
+// MatchesVariant reports whether a packet of the lane has had the metadata that selects the group's current variant, such as a canary.
 func (l *Lane) MatchesVariant(g *Group) bool {
 	return l.MatchedEpoch != 0 && l.MatchedEpoch == g.Cfg.Variant.Epoch
 }
@@ -88,7 +88,7 @@ func HasWaiting(r *Repo, l *Lane, priority record.Priority) bool {
 // priorities in the same ratio.
 const PriorityTurns = 21
 
-// preferredPriority returns the priority that is served first for a given value of Lane.PriorityTurn.
+// preferredPriority returns the priority that goes first at a given position in a lane's cycle of grants.
 func preferredPriority(turn byte) record.Priority {
 	switch {
 	case turn == PriorityTurns-1:
@@ -117,7 +117,7 @@ func (l *Lane) PriorityOrder(r *Repo, inTurn bool) (order [record.Priorities]rec
 	return order, mixed
 }
 
-// AdvanceTurn counts a grant. A grant that was not in turn restarts the cycle.
+// AdvanceTurn moves on in the cycle by which the lane's priorities take turns. A grant that ignored the cycle restarts it.
 func (l *Lane) AdvanceTurn(inTurn bool) {
 	if !inTurn {
 		l.PriorityTurn = 0

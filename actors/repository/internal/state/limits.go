@@ -30,7 +30,7 @@ func (a *Allowance) Room(r record.Resource) uint64 {
 	}
 }
 
-// Lacks returns a resource whose limit prevents the grant of one more packet with the given cost. It checks ResourceTrials first.
+// Lacks returns a limit that prevents the grant of one more packet with the given cost. The ramp-up after a hold is checked first.
 func (a *Allowance) Lacks(cost uint64) (record.Resource, bool) {
 	need := record.Amount{record.ResourcePackets: 1, record.ResourceCost: cost, record.ResourceSlots: 1, record.ResourceTrials: 1}
 	for _, r := range [...]record.Resource{record.ResourceTrials, record.ResourcePackets, record.ResourceCost, record.ResourceSlots} {
@@ -73,7 +73,7 @@ func (g *Group) Allowance(now int64) Allowance {
 	return a
 }
 
-// leaseReportMs is how long the home partition counts the leases that a partition has reported beyond its share.
+// leaseReportMs is how long the lending partition believes a report that another partition has more leases than it has borrowed for.
 const leaseReportMs = record.Minute
 
 // ReportedUse returns the usage that a partition has reported, without the expired amounts. Reports expire

@@ -22,8 +22,8 @@ func (st *Partition) Skips(x *record.Mark, l *Lane, priority record.Priority, p 
 	return x.Passes(&record.Packet{RedriveOf: p.Info.Seq, AcceptedMs: atMs})
 }
 
-// AfterMarks reports whether a stored packet will wait in a lane after all pending walks. The argument waits says
-// whether the packet waits now. If a mark removes the packet from the group, the result skipped gives the cause.
+// AfterMarks reports whether a stored packet will wait in a lane once all unfinished seeks and purges are done. The last argument says
+// whether the packet waits now. If one of them removes the packet from the group, the second result gives the cause.
 //
 // If in doubt, it reports that the packet waits: it assumes that a seek takes every kind, and that every packet is still stored.
 func (st *Partition) AfterMarks(g *Group, r *Repo, l *Lane, priority record.Priority, p *record.Packet, waits bool) (willWait bool, skipped SkipCause) {
@@ -39,8 +39,8 @@ func (st *Partition) AfterMarks(g *Group, r *Repo, l *Lane, priority record.Prio
 	return waits, skipped
 }
 
-// PassesHead reports whether a mark's walk moves the cursor of a priority forward. If the head was redriven in
-// place after the mark's time, the cursor moves only if the mark skips the packets behind the head.
+// PassesHead reports whether a seek or purge will move a priority's cursor forward. A first packet that was redriven after the time of the
+// seek or purge is not skipped. The cursor then moves only if the next packet is skipped.
 func (st *Partition) PassesHead(x *record.Mark, g *Group, r *Repo, l *Lane, priority record.Priority) (bool, error) {
 	if !HasWaiting(r, l, priority) {
 		return false, nil
@@ -52,8 +52,8 @@ func (st *Partition) PassesHead(x *record.Mark, g *Group, r *Repo, l *Lane, prio
 	return err == nil && head.Info.Seq != 0 && x.Passes(&head), err
 }
 
-// RestartedBy returns the kind of the first pending mark that restarts a priority of a lane, or 0. A seek
-// restarts every lane, because it either skips a packet or delivers it anew.
+// RestartedBy returns the kind of the first unfinished seek or purge that affects a priority's first waiting packet, or 0. A seek affects
+// every lane, because it either skips that packet or delivers it anew.
 func (st *Partition) RestartedBy(g *Group, r *Repo, l *Lane, priority record.Priority) (record.MarkKind, error) {
 	marks := g.MarksFor(r.ID)
 	for i := 0; i < len(marks) && st.LevelInstantMarks(); i++ {
@@ -71,8 +71,8 @@ func (st *Partition) SeekEndsParking(g *Group, r *Repo) bool {
 	return st.LevelInstantMarks() && g.HeldFromMs(r.ID) != notHeld
 }
 
-// waitsAfterMarks combines the results of AfterMarks for a published packet over all groups of its repository.
-// Both results are false if no mark is pending.
+// waitsAfterMarks reports whether any group will wait for a packet after all unfinished seeks and purges, and otherwise whether one of them
+// skips it. Both results are false if no seek or purge is unfinished.
 func (st *Partition) waitsAfterMarks(r *Repo, priority record.Priority, p *record.Packet) (waits, skipped bool, err error) {
 	walking := st.NamespaceOf(r).Selection.Walking
 	if !st.LevelInstantMarks() || len(walking) == 0 {
@@ -125,8 +125,8 @@ func (st *Partition) ListNewest(r *Repo, priority record.Priority, low, high rec
 	return st.ListStored(r, priority, low, high, limit)
 }
 
-// ReposToWalk returns the next repositories that the group's walk has not finished. It returns fewer than the given
-// limit only at the end of the walk.
+// ReposToWalk returns the next repositories that the group's current seek, purge or superseding pass has not finished. It returns fewer
+// than the given limit only at the end of the pass.
 func (st *Partition) ReposToWalk(g *Group, limit int) (names []string, err error) {
 	table := CloneKey(st.Keys.Table(record.TableRepo))
 	next := table
@@ -192,11 +192,11 @@ func SkipCauseOf(k record.MarkKind) SkipCause {
 	return SkippedBySeek
 }
 
-// IsWalking reports whether the group has a mark that has not reached all repositories.
+// IsWalking reports whether the group has a seek, a purge or a superseding pass that has not reached all repositories.
 func (g *Group) IsWalking() bool { return g.Walk != nil && len(g.Walk.Pending) > 0 }
 
-// MarksFor returns the marks that have not yet moved the group's lane for a repository. The lane is not granted while
-// there are such marks.
+// MarksFor returns the group's seeks, purges and superseding passes that have not yet finished a repository. Its lane is not granted while
+// there are any.
 func (g *Group) MarksFor(repo string) []record.Mark {
 	if !g.IsWalking() {
 		return nil
@@ -220,8 +220,7 @@ func CountMoves(marks []record.Mark) (n int) {
 	return n
 }
 
-// WillPass reports whether a pending seek or purge will remove a waiting packet from its lane. From
-// LevelInstantMarks on, AfterMarks is used instead.
+// WillPass reports whether an unfinished seek or purge will remove a waiting packet from its lane. It is used only below LevelInstantMarks.
 func (g *Group) WillPass(repo string, p *record.Packet) bool {
 	return slices.ContainsFunc(g.MarksFor(repo), func(x record.Mark) bool { return x.Passes(p) })
 }
@@ -240,9 +239,9 @@ func (g *Group) HeldFromMs(repo string) int64 {
 	return at
 }
 
-// HeldFromMs returns the time from which a repository's packets must stay stored, because a seek may queue them
-// again. Packets that a group's current walk passes are not kept for that group's later marks, because a seek would
-// then undo an earlier purge.
+// HeldFromMs returns the time from which a repository's packets must stay stored, because an unfinished seek may queue them again. It
+// ignores the group whose seek or purge is being applied right now. Otherwise that group's later seek would keep the purged packets stored,
+// and so undo the purge.
 func (ns *Namespace) HeldFromMs(r *Repo) int64 {
 	at := int64(notHeld)
 	for _, g := range ns.Selection.Walking {
@@ -253,8 +252,8 @@ func (ns *Namespace) HeldFromMs(r *Repo) int64 {
 	return at
 }
 
-// NextWalking returns the next group that has a pending mark, in id order after the given id. After the last such
-// group, it wraps around to the first.
+// NextWalking returns the next group with an unfinished seek, purge or superseding pass, in id order after the given id. After the last
+// such group, it wraps around to the first.
 func (st *Partition) NextWalking(after record.GroupID) (next *Group) {
 	for g := range st.BusyGroups() {
 		if g.IsWalking() && (next == nil || g.Cfg.ID-after-1 < next.Cfg.ID-after-1) {
@@ -276,7 +275,7 @@ func (st *Partition) UnreadThrough(g *Group, r *Repo, l *Lane, priority record.P
 	return max(l.Cursors[priority], r.Priorities[priority].Last)
 }
 
-// ListUncompared returns the packets of a priority that the current comparison has not visited yet, up to the given limit.
+// ListUncompared returns a priority's packets that the running pass has yet to check for superseding, up to the given limit.
 func (st *Partition) ListUncompared(g *Group, r *Repo, l *Lane, priority record.Priority, limit int) ([]record.Packet, error) {
 	w, after := g.Walk, l.Cursors[priority]
 	if w.At == r.ID && w.Priority == priority {

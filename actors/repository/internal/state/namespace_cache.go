@@ -22,7 +22,7 @@ type NamespaceCache struct {
 
 type NamespaceSlot struct {
 	ID namespace.ID
-	// These fields hold the results of MaxFilteredTakers and isQuiet from the time when the namespace was packed.
+	// Saved before the namespace was encoded: how many filtered groups one packet can match at most, and whether all metrics are 0.
 	FilteredTakers uint16
 	Quiet          bool
 	// Packed is the namespace's record followed by those of its groups, each with its length. It is

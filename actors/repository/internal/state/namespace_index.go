@@ -16,9 +16,9 @@ type namespaceIndex struct {
 	// ByActive[n] counts the namespaces with n+1 active groups that have no filter. Its last element
 	// is not 0.
 	ByActive []int
-	// Busy holds the namespaces that the leader checks at each tick, sorted by id: see isBusy.
+	// Busy holds the namespaces that may need maintenance other than retention, sorted by id. The leader checks them at each tick.
 	Busy []*Namespace
-	// Retention holds the namespaces that have their own age index, sorted by due time.
+	// Retention holds the non-default namespaces that have packets, sorted by when their oldest packet reaches its retention.
 	Retention []RetentionDue
 	// Limited is the sorted list of the namespaces that have Limits.DiskBytes set.
 	Limited []namespace.ID
@@ -76,7 +76,7 @@ func (x *namespaceIndex) SetBusy(ns *Namespace, busy bool) {
 	}
 }
 
-// DueMs returns the namespace's time in namespaceIndex.Retention, or 0 if it does not belong there.
+// DueMs returns when the namespace's oldest packet reaches its retention, or 0 if the namespace is empty or deleted.
 func (ns *Namespace) DueMs() int64 {
 	if ns.OldestMs == 0 || ns.IsDropped() {
 		return 0

@@ -26,7 +26,7 @@ func (st *Partition) NamespaceOf(r *Repo) *Namespace { return st.FindNamespace(n
 // LimitsOf returns the limits in force for a repository that has a record.
 func (st *Partition) LimitsOf(r *Repo) *record.Limits { return &st.NamespaceOf(r).Limits }
 
-// FindNamespace is like Partition.Namespace, but also returns a dropped namespace.
+// FindNamespace returns a namespace's state, even if the namespace is being deleted. It returns nil for an unknown namespace.
 func (st *Partition) FindNamespace(id namespace.ID) *Namespace {
 	if id == namespace.Default {
 		return &st.DefaultNamespace
@@ -62,7 +62,7 @@ func (st *Partition) AddExpanded(ns *Namespace) {
 	st.Namespaces.Enqueue(ns)
 }
 
-// PackIdleNamespaces packs namespaces until the queue is within its limit. Call it between entries.
+// PackIdleNamespaces saves memory: if too many namespaces are decoded, it keeps the idle ones only in encoded form. Call it between entries.
 func (st *Partition) PackIdleNamespaces() {
 	c := &st.Namespaces
 	for len(c.queue) > c.MaxQueued {
@@ -91,7 +91,7 @@ func (st *Partition) pack(ns *Namespace) {
 	delete(st.Namespaces.Expanded, ns.Cfg.ID)
 }
 
-// Unpack decodes a packed namespace into new objects, with or without its groups.
+// Unpack decodes an idle namespace from its compact in-memory form into new objects, with or without its groups.
 func (st *Partition) Unpack(packed []byte, withGroups bool) *Namespace {
 	d, ns := decode.New(packed), &Namespace{}
 	_ = ns.Decode(d.Bytes()) // this Machine has encoded or checked the records
@@ -116,7 +116,7 @@ func (st *Partition) OtherNamespaces() iter.Seq[*Namespace] {
 	}
 }
 
-// PeekNamespace returns the namespace at an index of NamespaceCache.All, without expanding it.
+// PeekNamespace returns the namespace at an index of st.Namespaces.All. If it is kept in encoded form, the result is a temporary copy.
 func (st *Partition) PeekNamespace(at int, withGroups bool) *Namespace {
 	slot := &st.Namespaces.All[at]
 	if slot.Packed == "" {
@@ -139,8 +139,8 @@ func (g *Group) isQuiet() bool {
 	return !g.Cfg.Paused && g.IsCountFinal()
 }
 
-// GroupsToReport yields the groups of the default namespace, and of the namespaces that are not quiet.
-// It never decodes a quiet namespace or expands a packed one, because it runs at every scrape of the metrics.
+// GroupsToReport yields the groups of the default namespace, and of each namespace that has a non-zero metric. It runs at every scrape, so
+// it decodes no other namespace, and does not keep what it decodes.
 func (st *Partition) GroupsToReport() iter.Seq[*Group] {
 	return func(yield func(*Group) bool) {
 		all := func(ns *Namespace) bool {
@@ -160,8 +160,8 @@ func (st *Partition) GroupsToReport() iter.Seq[*Group] {
 	}
 }
 
-// KeptDue returns the namespace whose kept packets have been due for deletion for the longest time. It rounds to
-// whole seconds, because otherwise a busy partition would need a new command every millisecond.
+// KeptDue returns the namespace whose settled packets have been past their keep time the longest. It rounds to whole seconds, because
+// otherwise a busy partition would need a new command every millisecond.
 func (st *Partition) KeptDue(now int64) (id namespace.ID, due bool) {
 	if len(st.KeptQueue) == 0 || st.KeptQueue[0].AtMs > now-now%record.Second {
 		return 0, false

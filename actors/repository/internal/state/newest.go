@@ -42,7 +42,8 @@ func (st *Partition) ListValued(g *Group, r *Repo, l *Lane, priority record.Prio
 	return list, err
 }
 
-// maxPeers bounds the work for one packet. It is twice the limit on a settlement's next packets. Older peers are delivered, not superseded.
+// maxPeers limits how many equally new packets with one value are tracked, to bound the work per packet. It is twice the number that one
+// settlement may publish. Packets beyond the limit are delivered, not superseded.
 const maxPeers = 32
 
 // NewestWith returns the records of the lane's newest waiting packets with the given value, latest first. Several packets can be equally new.
@@ -71,7 +72,7 @@ func SuccessorIn(list []*record.Valued, v *record.Valued) *record.Valued {
 	return nil
 }
 
-// IsOutdated reports whether a packet of the lane's lease will be superseded instead of becoming a dead letter.
+// IsOutdated reports whether a newer packet has the same NewestBy value as a leased packet, which then must not become a dead letter.
 func (st *Partition) IsOutdated(g *Group, r *Repo, l *Lane, seq record.Seq) (bool, error) {
 	if !st.Supersedes(g) || !st.LevelCombined() {
 		return false, nil
@@ -84,8 +85,8 @@ func (st *Partition) IsOutdated(g *Group, r *Repo, l *Lane, seq record.Seq) (boo
 	return SuccessorIn(list, v) != nil, err
 }
 
-// MayStopNewer reports whether a dead letter is exempt from the order policy, because blocking or parking could stop a newer
-// packet. This applies to a packet that was redriven to the end of its lane: it has no value, so no successor can supersede it.
+// MayStopNewer reports whether a dead letter must not block or park its lane. This applies to a redriven packet in a group with NewestBy:
+// no newer packet can supersede it, so it would hold up the newer packets until an operator acts.
 func (st *Partition) MayStopNewer(g *Group, l *Lane, p *record.Packet) bool {
 	return p.RedriveOf != 0 && st.Supersedes(g) && st.LevelCombined() && (g.Cfg.OrderPolicy == record.OrderBlock || l.Valued > 0)
 }

@@ -43,8 +43,8 @@ type PacketStatus struct {
 // packet by an earlier sequence.
 const MaxRedrivenSearched = 1024
 
-// WaitingStatus updates x in three cases: the packet x.Seq waits in the lane, it is about to be skipped, or the
-// group's filter may reject its kind.
+// WaitingStatus updates x if the packet x.Seq waits in the lane, if a seek or purge is about to skip it, or if the group's filter may
+// reject its kind. Otherwise x stays unchanged.
 func (st *Partition) WaitingStatus(g *Group, r *Repo, l *Lane, x *PacketStatus) error {
 	for priority := range record.Priority(record.Priorities) {
 		if l.Redriven[priority] == 0 {
@@ -62,7 +62,7 @@ func (st *Partition) WaitingStatus(g *Group, r *Repo, l *Lane, x *PacketStatus) 
 	return st.publishedStatus(g, r, l, x)
 }
 
-// publishedStatus is the part of WaitingStatus that checks the original packet, not its redriven copies.
+// publishedStatus updates x if the original packet waits, is about to be skipped, or may be filtered out. It ignores redriven copies.
 func (st *Partition) publishedStatus(g *Group, r *Repo, l *Lane, x *PacketStatus) error {
 	passed := true
 	for priority := range r.Priorities {
@@ -89,8 +89,8 @@ func (st *Partition) publishedStatus(g *Group, r *Repo, l *Lane, x *PacketStatus
 	return err
 }
 
-// storedStatus sets x to the status that a stored packet will have after the lane's pending marks. The packet
-// that blocks the lane does not count as waiting.
+// storedStatus sets x to the status that a stored packet will have after all unfinished seeks and purges. A dead letter that blocks the
+// lane does not count as waiting.
 func (st *Partition) storedStatus(g *Group, r *Repo, l *Lane, priority record.Priority, p *record.Packet, waits bool, x *PacketStatus) error {
 	if l.BlockedSeq == p.Info.Seq {
 		if kind, err := st.RestartedBy(g, r, l, priority); kind == 0 || err != nil {

@@ -16,7 +16,7 @@ type Partition struct {
 	Keys   record.Keys
 	Reader Reader
 
-	// The Machine also reads through the Partition while it writes. These fields support such reads.
+	// These fields let Apply read the state in the middle of an entry, including the entry's own writes.
 	Pending    *Overlay                   // the writes so far; nil in a query
 	Applying   bool                       // true if the pending writes belong to an entry, false for a spill
 	FoundStart func(*Group, *Repo, *Lane) // called when initCursorsAtTime has found a lane's start, except in a query

@@ -85,7 +85,7 @@ func (x *patternIndex[T]) classOf(name string) *T {
 	return *class
 }
 
-// ClassOfBytes is like classOf, but caches the last result, because the same name is often looked up repeatedly.
+// ClassOfBytes returns the value shared by all names that match the same patterns as this name. It caches the last lookup, as names repeat.
 func (x *patternIndex[T]) ClassOfBytes(name []byte) *T {
 	if x.lastClass == nil || string(x.last) != string(name) {
 		x.last = append(x.last[:0], name...)

@@ -110,8 +110,8 @@ func (st *Partition) ListKeys(lower, upper []byte, limit int) (keys [][]byte, er
 	return keys, err
 }
 
-// ScanDue visits the records of a time index that are due at the given time. It also updates the index's floor in
-// st.Keys.TimeFloors.
+// ScanDue visits the records of a table sorted by time, up to the given time. It remembers the time of the first record, so that the next
+// scan can start there.
 func (st *Partition) ScanDue(scan func(lower, upper []byte, visit func(key, value []byte) bool) error, table byte, now int64, visit func(key, value []byte) bool) error {
 	from := max(st.Keys.TimeFloors[table], 0)
 	if now < from {

@@ -94,14 +94,14 @@ func (s recordCache) find(hash uint64, id []byte) (slot, record []byte) {
 	return slot, record
 }
 
-// PrefetchLocator prefetches the locator for a hash.
+// PrefetchLocator starts loading the hash table's element for a hash into the CPU cache.
 func (s recordCache) PrefetchLocator(hash uint64) {
 	if r := s.shard(hash); r != nil && r.locators != nil {
 		prefetch.Object(&r.locators[homeIndex(locatorOf(hash, 0))])
 	}
 }
 
-// PrefetchSlot prefetches the slot for a hash. Call it some time after PrefetchLocator.
+// PrefetchSlot starts loading the record for a hash into the CPU cache. Call it some time after PrefetchLocator.
 func (s recordCache) PrefetchSlot(hash uint64) {
 	if r := s.shard(hash); r != nil && r.locators != nil {
 		if b := r.pageFromSlot(hash); b != nil {

@@ -129,9 +129,8 @@ func (c *repoCache) Charge(r *Repo, bytes int) {
 // published is a producer.
 const MaxProducersCached = 64
 
-// Trim evicts repositories until the cache is within its limits. If the most recently used repository has too many
-// cached producers, Trim clears them too. Checking this one repository is enough, because each repository is
-// eventually the most recently used.
+// Trim evicts repositories until the cache is within its limits. If the most recently used repository has too many cached producers, Trim
+// clears them too. Checking this one repository is enough, because a repository gains producers only while in use.
 func (c *repoCache) Trim() {
 	if r := c.lastUsed; r != nil && len(r.Producers.Others) > MaxProducersCached {
 		for _, p := range r.Producers.Others {

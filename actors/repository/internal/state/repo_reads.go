@@ -19,8 +19,8 @@ func (st *Partition) LoadRepo(id []byte) (*Repo, error) {
 	return r, err
 }
 
-// findRepo is like LoadRepo, but returns nil if the Bloom filter shows that the repository has no record. It also
-// returns the name's filter hash.
+// findRepo returns a repository, and loads it into the cache if needed. It returns nil if the Bloom filter shows that the repository has no
+// record. It also returns the name's hash for that filter.
 func (st *Partition) findRepo(id []byte) (*Repo, uint64, error) {
 	if r := st.Repos.get(id); r != nil {
 		prefetch.Object(r) // the caller will use all of it
@@ -70,8 +70,8 @@ func (st *Partition) HashRepo(id []byte) uint64 {
 	return HashKeySuffix(st.Keys.RepoBytes(id)[record.RepoHashOffset:])
 }
 
-// PeekRepo is like LoadRepo but leaves the caches unchanged, for passes over many inactive
-// repositories. The result is read-only and valid until the next call.
+// PeekRepo reads a repository without changing the caches, for passes over many inactive repositories. The result is read-only and valid
+// until the next call.
 func (st *Partition) PeekRepo(id []byte) (*Repo, error) {
 	if r := st.Repos.Peek(id); r != nil {
 		return r, nil
@@ -81,8 +81,8 @@ func (st *Partition) PeekRepo(id []byte) (*Repo, error) {
 	return &st.peekedRepo, st.readRepo(&st.peekedRepo, st.Repos.Records.peek(hash, id))
 }
 
-// PeekRepoInMemory is like PeekRepo, but returns nil instead of reading the state, and may leave
-// the id unset. It also returns the name's filter hash.
+// PeekRepoInMemory returns a read-only repository if it is in one of the caches, and otherwise nil. The result's id may be unset. It also
+// returns the name's hash for the Bloom filter.
 func (st *Partition) PeekRepoInMemory(id []byte) (r *Repo, hash uint64, err error) {
 	if r := st.Repos.get(id); r != nil {
 		return r, r.FilterHash, nil
@@ -105,8 +105,7 @@ func (st *Partition) LoadProducer(r *Repo, id []byte) (*record.Producer, error) 
 	return p, nil
 }
 
-// FindProducer is like LoadProducer, but also returns an expired producer that housekeeping has not
-// dropped yet.
+// FindProducer returns a producer's state in a repository, even if it has expired, or nil if it has no record.
 func (st *Partition) FindProducer(r *Repo, id []byte) (*record.Producer, error) {
 	if p, ok := r.Producers.Get(id); ok {
 		return p, nil
@@ -168,7 +167,7 @@ func (st *Partition) CheckPosition(id namespace.ID, prod *record.Producer, produ
 	return PublishResult{}, false
 }
 
-// FenceOf returns a producer's fence in a namespace. The fence applies to all the producer's spellings.
+// FenceOf returns a producer's minimum epoch in a namespace. It ignores any suffix of the name from SpellingSeparator on.
 func (st *Partition) FenceOf(id namespace.ID, producer []byte) record.Fence {
 	if len(st.Fences) == 0 {
 		return record.Fence{}
@@ -195,7 +194,7 @@ type FenceByAge struct {
 	Name string
 }
 
-// SpellingSeparator separates a producer's name from a spelling. The byte never occurs in UTF-8.
+// SpellingSeparator follows a producer's name if an alternative spelling of the repository's name is appended. UTF-8 never has this byte.
 const SpellingSeparator = 0xff
 
 // RecoveryIndexGap is added to the last index of a recovered or restored partition. No partition uses that many

@@ -20,7 +20,7 @@ type Result struct {
 // maxResultRedirects limits how many redirects ResultOf follows.
 const maxResultRedirects = 16
 
-// ReadOutcome is like ResultOf, but also finds a skip record.
+// ReadOutcome returns a group's unexpired result for a packet, or the record of why the packet was skipped.
 func (st *Partition) ReadOutcome(id record.GroupID, repo []byte, seq record.Seq, now int64) (x Result, ok bool, err error) {
 	for range maxResultRedirects {
 		moved, err := st.readResult(id, repo, seq, &x)

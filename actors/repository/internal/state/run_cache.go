@@ -73,7 +73,7 @@ func (w *RunCache) search(from record.Seq) int {
 	return sort.Search(len(w.Runs), func(i int) bool { return w.Runs[i].Last() >= from })
 }
 
-// AddInline adds a priority's inline runs above w.To.
+// AddInline caches a priority's packets above w.To that are described in the repository's own record.
 func (w *RunCache) AddInline(l *record.InlineRuns, priority record.Priority) error {
 	before := *w
 	err := l.Each(func(x *record.InlineRun) bool {

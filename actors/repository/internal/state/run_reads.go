@@ -36,9 +36,8 @@ func (st *Partition) IterateRuns(r *Repo, l *Lane, priority record.Priority, fro
 	return w
 }
 
-// RunOwner identifies the runs in Partition.ScratchRuns, so that they can be reused. r is nil if the runs are unknown
-// or may have changed. Without reuse, a command that removes packets one by one would decode a run again for each
-// of its possibly thousands of packets.
+// RunOwner says whose decoded runs are in the shared cache, so that they can be reused. r is nil if they may be outdated. Without reuse, a
+// command that removes packets one by one would decode a run of thousands of packets again for each packet.
 type RunOwner struct {
 	r        *Repo
 	priority record.Priority
@@ -48,8 +47,8 @@ func (x *RunOwner) Is(r *Repo, priority record.Priority) bool {
 	return x.r == r && x.priority == priority
 }
 
-// resetScratch empties the scratch cache. The cache's owner is recorded only when no change to the runs can
-// be missed: during an entry, which tracks all changes, and during LanePackets, which changes nothing.
+// resetScratch empties the shared cache of decoded runs. A later iterator may reuse the cache only if no change to the runs can be missed:
+// during an entry, which tracks all changes, and during the listing of a lane, which changes nothing.
 func (w *RunIterator) resetScratch(from record.Seq) {
 	st := w.State
 	st.ScratchRuns.Reset(from)

@@ -157,15 +157,15 @@ func (st *Partition) SpilledRecord(ref record.Ref) ([]byte, error) {
 	return x.record, nil
 }
 
-// Limits of one call of SpillableIndex. It stops after the entry in which it reaches SurveyMaxRuns,
-// because each run may cost a read of its repository.
+// These constants limit one survey of how much of the log is still needed. The survey stops after the entry in which it reaches
+// SurveyMaxRuns, because each run (a repository's consecutive packets) may cost a read of that repository.
 const (
 	SurveyMaxEntries = 32
 	SurveyMaxRuns    = 1024
 )
 
-// SpillSurvey accumulates the counts of all calls of SpillableIndex with the same arguments, so
-// that the allowed share of live runs applies to the whole range and not to each call.
+// SpillSurvey counts how much of a log range is still needed, to decide whether copying it is cheap. The counts add up over all calls for
+// the same range, so that the allowed fraction applies to the whole range and not to each call.
 type SpillSurvey struct {
 	UpTo, Reached uint64
 	ByPackets     bool
@@ -174,7 +174,7 @@ type SpillSurvey struct {
 	Settled       []uint64 // entries without live runs; they can never get one again
 }
 
-// IsSettled reports whether the survey found no live run in an entry. Calls must be in index order.
+// IsSettled reports whether the survey found that none of an entry's packets is still needed. Calls must be in index order.
 func (s *SpillSurvey) IsSettled(index uint64) bool {
 	for len(s.Settled) > 0 && s.Settled[0] < index {
 		s.Settled = s.Settled[1:]

@@ -16,8 +16,8 @@ const (
 	MaxSuspects = 32
 	// LongDelayMs is the minimum remaining delay or back-off at which a lane may count as stuck.
 	LongDelayMs = record.Minute
-	// Each failure keeps a suspect for another suspectWeightMs, so that single failures do not displace a lane that
-	// keeps failing. A lane that waits for an operator is weighted as if it had LastingSuspect failures.
+	// Each failure keeps a lane on the list of possibly stuck lanes for another suspectWeightMs, so that single failures do not displace a
+	// lane that keeps failing. A lane that waits for an operator counts as having LastingSuspect failures.
 	suspectWeightMs = 10 * record.Second
 	LastingSuspect  = 60
 )

@@ -25,7 +25,7 @@ type claims struct {
 	Low      record.Seq // all packets above it wait
 }
 
-// ClaimsAbove returns a value that tells which packets above the given sequence still wait in a lane.
+// ClaimsAbove returns a checker that tells, for packets above the given sequence, whether any group still waits for them.
 func (st *Partition) ClaimsAbove(r *Repo, priority record.Priority, from record.Seq) (claims, error) {
 	low, err := st.LowestOtherCursor(nil, r, priority, from)
 	return claims{st, r, priority, low}, err
@@ -69,9 +69,9 @@ func (b *laggardHints) set(r *Repo, g record.GroupID) {
 	(*b)[r.FilterHash%laggardHintCount] = g
 }
 
-// LowestOtherCursor returns a priority's lowest cursor among the groups that take all packets of the repository. It
-// ignores g. It may return early when it finds a cursor <= from. It first checks the group in laggardHints, so that
-// the other lanes usually need not be loaded.
+// LowestOtherCursor returns a priority's lowest cursor among the groups, other than g, that take all packets of the repository. It may
+// return early with any cursor at or below the given sequence. It starts with the group that was behind last time, so that the other lanes
+// usually need not be loaded.
 func (st *Partition) LowestOtherCursor(g *Group, r *Repo, priority record.Priority, from record.Seq) (record.Seq, error) {
 	groups := st.CursorGroupsOf(r)
 	low, n := record.Seq(math.MaxUint64), len(groups)
@@ -181,8 +181,8 @@ func (e *Eviction) search(priority record.Priority) (err error) {
 	return nil
 }
 
-// ChooseOldest chooses the oldest unclaimed packet. It returns false if there is none, or if it first reaches the
-// limit on examined packets.
+// ChooseOldest chooses the oldest packet that no group waits for. It returns false if there is none, or if it first reaches the limit on
+// examined packets.
 func (e *Eviction) ChooseOldest() (bool, error) {
 	var oldest *priorityEviction
 	for priority := range record.Priority(record.Priorities) {
@@ -207,10 +207,10 @@ func (e *Eviction) ChooseOldest() (bool, error) {
 }
 
 const (
-	// MaxKeptPerRange limits the sequences of a range. It bounds the work for one record, and the search
-	// for a packet's range.
+	// MaxKeptPerRange limits how many sequences one record of settled but still stored packets covers. It bounds the work for one record, and
+	// the search for a packet's record.
 	MaxKeptPerRange = 64
-	// HeldRecheckMs is the time after which packets that a seek holds are examined again.
+	// HeldRecheckMs is how often packets are examined again whose deletion waits for an unfinished seek.
 	HeldRecheckMs = record.Second
 	// KeptAgePrefix is the number of bytes that precede the time in a key of the index of kept packets.
 	KeptAgePrefix = 3 + 4

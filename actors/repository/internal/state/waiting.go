@@ -97,7 +97,7 @@ func (st *Partition) eachPacket(r *Repo, l *Lane, priority record.Priority, afte
 	}
 }
 
-// listTaken returns the lane's packets in (after, upTo] from the table of taken packets, up to the given limit.
+// listTaken returns the packets in (after, upTo] of a lane that filters by kind, up to the given limit.
 func (st *Partition) listTaken(g *Group, r *Repo, l *Lane, priority record.Priority, after, upTo record.Seq, limit int) (list []record.Packet, err error) {
 	if limit = int(min(uint64(limit), l.Taken[priority])); limit == 0 || after >= upTo {
 		return nil, nil
@@ -125,7 +125,7 @@ func (st *Partition) ListStored(r *Repo, priority record.Priority, after, upTo r
 	return st.listStoredBy(r, priority, after, upTo, limit, PacketsPerScan)
 }
 
-// listStoredBy is like ListStored, but each scan stops once it has read perScan packets.
+// listStoredBy returns a priority's stored packets in (after, upTo], up to the given limit. Each scan reads about perScan packets.
 func (st *Partition) listStoredBy(r *Repo, priority record.Priority, after, upTo record.Seq, limit, perScan int) (list []record.Packet, err error) {
 	s := &r.Priorities[priority]
 	if s.Count == 0 {
@@ -249,7 +249,7 @@ func (st *Partition) ListGaps(g *Group, r *Repo, l *Lane, priority record.Priori
 	return list, err
 }
 
-// ListOutsideGaps is like ListStored, but omits the packets in the lane's gaps.
+// ListOutsideGaps returns a priority's stored packets in (after, upTo], except those that were superseded or cancelled in this lane.
 func (st *Partition) ListOutsideGaps(g *Group, r *Repo, l *Lane, priority record.Priority, after, upTo record.Seq, limit int) (list []record.Packet, err error) {
 	for after < upTo && len(list) < limit {
 		gaps, err := st.ListGaps(g, r, l, priority, after+1, upTo, 1)

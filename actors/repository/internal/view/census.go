@@ -25,8 +25,8 @@ type GroupTotal struct {
 	Counting        bool // Unsettled is not final: see [GroupProgress]
 }
 
-// GroupTotals returns the totals of the groups in scope. If the scope is all namespaces, it skips the same
-// groups as [View.Demands].
+// GroupTotals returns the totals of the groups in scope. If the scope is all namespaces, it skips the non-default namespaces that have no
+// packets and no paused group.
 func (m *View) GroupTotals(scope Scope) (list []GroupTotal) {
 	groups := m.state.GroupsToReport()
 	if !scope.All {

@@ -21,7 +21,7 @@ type LaneDetail struct {
 	// DeadLetter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
 	// there is none.
 	DeadLetter state.DeadLetter
-	// Count may be incomplete: continue it with [View.Count].
+	// Count may be incomplete, because counting takes several steps. Pass it to [View.Count] to continue.
 	Count LaneCount
 }
 

@@ -94,9 +94,9 @@ func (m *View) PlanEraseID(repo, id []byte) (steps []EraseID, err error) {
 	return append(steps, step), err
 }
 
-// LostSinceErase reports whether a lease began before the partition's last erase and no longer covers the packet.
-// If so, Apply ignores the worker's data about the packet, and the leader must keep this data out of the log. A
-// true result is permanent, so entries in flight cannot change it.
+// LostSinceErase reports whether a worker may be sending data about an erased packet: its lease began before the partition's last erase,
+// and no longer covers the packet. Apply would ignore that data, and the leader must keep it out of the log. Once true, the result stays
+// true, so entries in flight cannot change it.
 func (m *View) LostSinceErase(id record.GroupID, repo []byte, token record.Token, seq record.Seq) bool {
 	g := m.state.Group(id)
 	if earlier := uint64(token) <= m.state.LastErase; !earlier || g == nil {

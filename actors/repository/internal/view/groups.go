@@ -16,8 +16,8 @@ type GroupProgress struct {
 	Unsettled uint64
 	// Final is false while maintenance has still to count or to move some of the group's lanes.
 	Final bool
-	// Walking is true while a walk has not yet reached all repositories. A walk follows a seek, a purge, a comparison,
-	// or the creation of a group with a filter.
+	// Walking is true while a background pass over the group's lanes is unfinished. Such a pass applies a seek, a purge, a change of
+	// NewestBy, or the start of a new group with a filter.
 	Walking bool
 	// Index and AtMs are the applied index and the log time. A purge of exactly the counted packets
 	// passes them as Mark.Index and Mark.AtMs.
@@ -34,8 +34,8 @@ func (m *View) GroupProgress(id record.GroupID) (x GroupProgress, ok bool) {
 	return GroupProgress{Unsettled: m.unsettledTotal(g), Final: g.IsCountFinal(), Walking: g.IsWalking(), Index: m.state.Applied, AtMs: m.state.LogTimeMs}, true
 }
 
-// HasMark reports whether the given request is among the group's last MaxPendingMarks stored requests. If it returns
-// false after the mark's entry was applied, the group is unknown or has too many pending marks.
+// HasMark reports whether a seek or purge request is among the group's last MaxPendingMarks. If it returns false after the request's entry
+// was applied, the request was ignored: the group is unknown, or has too many unfinished seeks and purges.
 func (m *View) HasMark(id record.GroupID, request uint64) bool {
 	g := m.state.Group(id)
 	return g != nil && g.Walk != nil && slices.Contains(g.Walk.Requests, request)

@@ -15,7 +15,7 @@ type LanePacket struct {
 	AcceptedMs int64
 	// FirstSeq is the sequence under which a redriven packet was published, or 0.
 	FirstSeq record.Seq
-	// DeliverAtMs, DebounceMs and RetryMs have the same meaning as in NextPacket.
+	// The times at which the packet's delivery delay, debounce and retry back-off end. Each is 0 if it does not apply.
 	DeliverAtMs, DebounceMs, RetryMs int64
 	Leased, Blocks                   bool
 	Attempts                         uint32
@@ -36,7 +36,7 @@ func (m *View) LanePackets(id record.GroupID, repo []byte, first, last record.Se
 	return dst, nil
 }
 
-// LanePacket describes a sequence in a group. The last argument is the caller's current time: see [View.ResultOf].
+// LanePacket describes one packet as a group sees it. Results expire by the given time, or by the log time if that is later.
 func (m *View) LanePacket(id record.GroupID, repo []byte, seq record.Seq, now int64) (x LanePacket, err error) {
 	if x.Status, err = m.PacketStatus(id, repo, seq, now); err != nil {
 		return x, err
@@ -91,8 +91,8 @@ func (m *View) describeWaiting(g *state.Group, r *state.Repo, l *state.Lane, x *
 	return err
 }
 
-// describeEndedRedrive completes x for a sequence that a redrive assigned. Such a sequence belongs to only
-// one group, but the state does not record which group.
+// describeEndedRedrive completes x for a finished packet whose sequence a redrive assigned. Only one group received that packet, and the
+// state does not record which. So with several groups, the packet is reported as done only if this group has a result.
 func (m *View) describeEndedRedrive(g *state.Group, r *state.Repo, now int64, x *LanePacket) error {
 	first, err := m.PublishedSeq([]byte(r.ID), x.Status.Seq)
 	if err != nil || first == x.Status.Seq {

@@ -22,7 +22,7 @@ type LaneInfo struct {
 	Heads    [record.Priorities]HeadInfo
 	Blocked  record.Seq // the dead letter that blocks the lane; 0: none
 	Parking  bool       // the lane's packets are being turned into dead letters
-	// AwaitsWalk is true if a walk has not yet reached the lane. A walk follows a seek, a purge, a comparison, or a new group with a filter.
+	// AwaitsWalk is true if a seek, a purge, a change of NewestBy or a new group's filter has not been applied to this lane yet.
 	AwaitsWalk bool
 	// HeadSeq, Attempts and LastError repeat the element of Heads for the packet that is leased,
 	// backs off, or will be delivered next.

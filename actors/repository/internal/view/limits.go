@@ -7,7 +7,7 @@ import (
 )
 
 // Allowance describes a group's limits at the given time, or at the log time if that is later. The second result is false if no limit
-// applies, which is always so below LevelCostly. The loan is set even then, because the partition may have to return its share.
+// applies, as always below LevelCostly. A loan from a removed limit is still reported, so that it can be returned.
 func (m *View) Allowance(id record.GroupID, now int64) (a state.Allowance, limited bool) {
 	g := m.state.Group(id)
 	if g == nil || !m.state.LevelCostly() {
@@ -17,17 +17,17 @@ func (m *View) Allowance(id record.GroupID, now int64) (a state.Allowance, limit
 	return a, a.Limit != record.Amount{} || a.Held
 }
 
-// Lender describes one partition's loan, as recorded by the group's home partition.
+// Lender describes what one partition has borrowed of a group's limits, as the lending partition records it.
 type Lender struct {
 	Loan record.Loan   // Loan.Hold is the home partition's own hold
 	Used record.Amount // the usage that the partition last reported, without the expired amounts
-	// Free is the amount by which the partition's share could grow. It is 0 for an unlimited resource.
+	// Free is how much more of each limit the partition could borrow. It is 0 if the limit is not set.
 	Free record.Amount
-	// Overdrawn is true if the partitions together exceed a limit. Each partition should then return its unused share.
+	// Overdrawn is true if the partitions together exceed a limit. Each partition should then return what it has not used.
 	Overdrawn bool
 }
 
-// Lender describes a partition's loan at the given time, or at the log time if that is later. Call it only on the group's home partition.
+// Lender describes partition p's loan at the given time, or at the log time if that is later. Call it only on the lending partition.
 func (m *View) Lender(id record.GroupID, p record.PartitionID, now int64) (x Lender, err error) {
 	g := m.state.Group(id)
 	if g == nil || !m.state.LevelCostly() {

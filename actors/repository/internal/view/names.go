@@ -52,8 +52,8 @@ func (m *View) repoRange(ns namespace.ID, prefix string) (lower, upper []byte) {
 	return lower, storage.PrefixEnd(lower)
 }
 
-// FindIDIn is like [View.FindID], for scans of many repositories. It returns 0 for an unknown id. It checks the
-// Bloom filters first, because FindID may load each repository into the cache and so evict active repositories.
+// FindIDIn returns the sequence of a packet id in a repository, or 0. It is meant for scans of many repositories: it checks the Bloom
+// filters first, because loading each repository would evict the active ones from the cache.
 func (m *View) FindIDIn(r *NamedRepo, id []byte, now int64) (seq record.Seq, err error) {
 	possible, hash := r.hasWaitingIDs, state.HashKeySuffix(m.state.Keys.ID(0, r.Name, id)[record.IDHashOffset:])
 	for b := range m.state.BucketsOf(m.state.Namespace(namespace.Of(r.Name))) {

@@ -12,8 +12,8 @@ import (
 // partition's settings change. It is the index of the last such entry, or a later one.
 func (m *View) SettingsIndex() uint64 { return m.state.SettingsIndex }
 
-// peekLiveNamespace is like state.Partition.Namespace, but returns a read-only copy without groups instead of
-// expanding a packed namespace.
+// peekLiveNamespace returns a namespace, or nil if it is unknown or deleted. For an idle namespace that is kept in encoded form, it returns
+// a read-only copy without groups.
 func (m *View) peekLiveNamespace(id namespace.ID) *state.Namespace {
 	if id == namespace.Default {
 		return &m.state.DefaultNamespace
@@ -149,7 +149,7 @@ type NamespaceUsage struct {
 	Limit     uint64 // 0: none
 	Stored    uint64 // by this partition: retained packets, dead letters and redriven packets
 	Elsewhere uint64 // by the other partitions, as last set with AddNamespaceUsage
-	// Spare is an upper bound on the part of Stored that EntryBuilder.AddReclaim can evict.
+	// Spare is an upper bound on the part of Stored that can be evicted, because no group waits for those packets.
 	Spare uint64
 	// OldestKeptMs is when the oldest kept packet was settled; 0: none is kept.
 	OldestKeptMs int64
@@ -178,8 +178,8 @@ func (m *View) EachDiskLimit(visit func(namespace.ID, NamespaceUsage)) {
 	}
 }
 
-// DemandOf is like [View.Demands], for one group. It skips an unknown group. It also skips a group whose namespace
-// is packed and has no work, because autoscalers poll thousands of such groups.
+// DemandOf calls the visitor with a group's settings and waiting counts, unless the group is unknown. It also skips a group whose namespace
+// has no work and is kept only in encoded form, because autoscalers poll thousands of such groups.
 func (m *View) DemandOf(id record.GroupID, visit func(g *record.GroupConfig, waiting [record.Priorities]uint64, retains bool)) {
 	at, found := m.state.SearchGroup(id)
 	if !found {

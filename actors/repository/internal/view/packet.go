@@ -5,8 +5,8 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// PacketStatus returns a packet's state in a group, as if all pending seeks and purges were complete. It returns
-// StateUnknown for an unknown group. The last argument is the caller's current time: see [View.ResultOf].
+// PacketStatus returns a packet's state in a group, as if all pending seeks and purges were complete. It returns StateUnknown for an
+// unknown group. Results expire by the given time, or by the log time if that is later.
 func (m *View) PacketStatus(id record.GroupID, repo []byte, seq record.Seq, now int64) (x state.PacketStatus, err error) {
 	g := m.state.Group(id)
 	if g == nil || seq == 0 {

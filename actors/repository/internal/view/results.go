@@ -18,9 +18,9 @@ func (m *View) ResultOf(id record.GroupID, repo []byte, seq record.Seq, now int6
 	return x, ok && x.Skipped == 0, err
 }
 
-// Withdrawn reports how an operator removed a packet from any group, so that a resend can be answered. It returns "cancelled",
-// "erased", "deleted", or the name of a SkipCause. For a SkipCause it also returns the stored name of the first affected
-// group. It returns "" if the packet was not removed. The last argument is the caller's current time: see [View.ResultOf].
+// Withdrawn reports how an operator removed a packet, so that a resend can be answered: "cancelled", "erased", "deleted", or the name of a
+// SkipCause together with the stored name of the first affected group. It returns "" if the packet was not removed. Records expire by the
+// given time, or by the log time if that is later.
 func (m *View) Withdrawn(repo []byte, seq record.Seq, now int64) (how, group string, err error) {
 	if !m.state.LevelManaged() {
 		return "", "", nil

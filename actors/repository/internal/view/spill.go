@@ -51,8 +51,8 @@ func refOutsideError(key []byte) error {
 	return state.Corrupt(key, "reference outside of the record")
 }
 
-// Limits of one call of PlanSpill, besides SurveyMaxRuns. Entries and packets may be very small, and
-// each range costs a read of the state.
+// These constants limit the entries and byte ranges in one call of PlanSpill. A byte budget is not enough, because entries and packets may
+// be very small, and each range costs a read of the state.
 const (
 	planMaxEntries = 128
 	planMaxRanges  = 256
@@ -126,8 +126,8 @@ func (m *View) SpillableIndex(upTo uint64, byPackets bool) (uint64, error) {
 	return s.Reached, nil
 }
 
-// allowedSlack samples the unspilled entries with an index <= upTo. It returns surveySlack if at most half of the
-// sample is live, and 0 otherwise.
+// allowedSlack samples the entries up to upTo that are not yet copied from the log. It returns surveySlack if at most half of the sample is
+// still needed, and 0 otherwise.
 func (m *View) allowedSlack(upTo uint64, packets bool) (int, error) {
 	all, live := 0, 0
 	for i := uint64(0); i < surveySamples && m.state.Spilled < upTo; i++ {

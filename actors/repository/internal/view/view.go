@@ -104,8 +104,8 @@ func (m *View) Receipt(repo, producer []byte, epoch, position uint64) (record.Se
 	return res.Seq, res.Code, nil
 }
 
-// FindID looks up a packet id. An id is found within the dedup window, and for as long as its packet waits. The
-// last argument is the caller's current time: see [View.ResultOf].
+// FindID looks up a packet id. An id is found within the dedup window, and for as long as its packet waits. The window is judged at the
+// given time, or at the log time if that is later.
 func (m *View) FindID(repo, id []byte, now int64) (seq record.Seq, contentCRC uint32, found bool, err error) {
 	defer m.state.Repos.Trim()
 	x, found, err := m.state.FindID(string(repo), id, max(now, m.state.LogTimeMs))
@@ -152,9 +152,9 @@ func (m *View) Packets(repo []byte, from record.Seq, limit int, dst []RetainedPa
 // MaintenanceDue says which maintenance commands have work to do.
 type MaintenanceDue struct {
 	Expire, Sweep, Housekeep, Park, Remove bool
-	// Walk is true if [View.PlanWalk] has a step.
+	// Walk is true if a group has an unfinished background pass over its lanes, such as a seek or a purge.
 	Walk bool
-	// DropKept is true if kept packets of the namespace KeptIn are due.
+	// DropKept is true if settled packets of the namespace KeptIn have reached the end of their keep time.
 	DropKept bool
 	KeptIn   namespace.ID
 }
@@ -197,10 +197,10 @@ func (m *View) MaintenanceDue(now int64) (due MaintenanceDue, err error) {
 	return due, err
 }
 
-// AllowsUncharged reports whether the feature level allows uncharged settlements: see Settle.
+// AllowsUncharged reports whether the feature level allows retries that do not count as an attempt.
 func (m *View) AllowsUncharged() bool { return m.state.Cfg.FeatureLevel >= record.LevelUncharged }
 
-// AllowsGrowth reports whether the feature level allows Grant.Grows.
+// AllowsGrowth reports whether the feature level allows adding packets to an open lease.
 func (m *View) AllowsGrowth() bool { return m.state.Cfg.FeatureLevel >= record.LevelPacked }
 
 // Forgotten returns how many unordered repositories the Machine has deleted since it was loaded.

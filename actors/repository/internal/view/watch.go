@@ -26,9 +26,9 @@ func (m *View) GroupsToWatch() []GroupTotal {
 	return list
 }
 
-// LanesToWatch returns the repositories in which a group may be stuck; a name may occur twice. It joins three lists: repositories that have a
-// long delay (length <= limit), those that have dead letters (length <= limit), and the next ready ones (length <= front for each priority).
-// The second result is true if one of the first two lists, or [View.Suspects], is full. The cost does not depend on the number of repositories.
+// LanesToWatch returns repositories in which a group may be stuck, at a cost that does not depend on their total number. It returns up to
+// `limit` with a long delay, up to `limit` with dead letters, and the next `front` ready ones of each priority. A name may occur twice. The
+// second result is true if stuck repositories may be missing, because a list was full.
 func (m *View) LanesToWatch(id record.GroupID, now int64, limit, front int) (names []string, capped bool, err error) {
 	g := m.state.Group(id)
 	if g == nil {
