@@ -155,7 +155,7 @@ func (t *batchHandler) queuePackets() {
 	t.clearQueued()
 }
 
-// abandonFlights reports to the actor's filter that the queued packets will not be proposed.
+// abandonFlights tells the actor's duplicate filter that the queued packets will not be proposed, so that it stops waiting for them.
 func (t *batchHandler) abandonFlights() {
 	for _, q := range t.queued {
 		if q.flight != nil {

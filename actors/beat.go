@@ -32,8 +32,8 @@ const (
 	noLingerPackets = 64
 	// steadyFlowPackets is the number of packets per beat below which lingering does not pay.
 	steadyFlowPackets = 8
-	// noFollowerFlowPackets replaces steadyFlowPackets for partitions without followers. Their entries are cheap, so
-	// lingering helps only when the CPU is likely to be saturated.
+	// noFollowerFlowPackets is the number of packets per beat from which a partition without followers delays proposals to batch them. Its
+	// entries are cheap, so batching helps only when the CPU is likely to be saturated.
 	noFollowerFlowPackets = 48
 	// beatGraceDivisor: during the first 1/n of a beat, a partition may still propose in that beat.
 	beatGraceDivisor = 2

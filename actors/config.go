@@ -44,7 +44,8 @@ type Config struct {
 	SoleLeaderBeat time.Duration
 	// NoFollowerBeat replaces Beat for partitions without followers.
 	NoFollowerBeat time.Duration
-	// FarBeat is the minimum interval between two entries in flight if the round trip to the partition's majority is long. Such a partition does not linger.
+	// FarBeat is the minimum interval between two entries in flight if the round trip to the majority is long. No other batching delay
+	// applies then.
 	FarBeat time.Duration
 
 	// MaxActors bounds the active repositories. Above it, the least recently used actors are

@@ -59,7 +59,7 @@ func (e *entry) traceNext(tracer timing.Tracer, repo, raw []byte) {
 	}
 }
 
-// tracePackets records the commit of e's traced packets. The arguments are those of answerPackets.
+// tracePackets records a commit span for each traced packet in e, with its sequence or its refusal.
 func (e *entry) tracePackets(failure intake.Failure, decided []repository.PublishResult) {
 	for _, x := range e.traced {
 		o, span := intake.Outcome{Failure: failure}, e.commitSpan(x.Packet, x.repo, e.packets[x.at].arrived)

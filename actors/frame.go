@@ -65,7 +65,7 @@ type PublishResult struct {
 	// group. DeadSeq is the dead letter's sequence.
 	DeadGroup string
 	DeadSeq   repository.Seq
-	// Withdrawn has the same meaning as the field of this name in the public API's receipt.
+	// Withdrawn is set for a duplicate of a packet that was cancelled, erased, purged, skipped or discarded. It starts with that cause.
 	Withdrawn string
 	// Refusal is nil for a receipt.
 	Refusal *refuse.Refusal

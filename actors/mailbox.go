@@ -95,8 +95,8 @@ func (m *Mailbox) skipPost() {
 // the mailbox is closed.
 func (m *Mailbox) PostControl(message any) bool { return m.PostLazy(message, nil) }
 
-// PostLazy is like PostControl, but wakes the actor only if the given counter is nil or positive. Otherwise the message waits until another
-// message wakes the actor. PostLazy reads the counter under the mailbox's lock, so that it sees the value from the actor's last run.
+// PostLazy queues a control message, but wakes the actor only if the given counter is nil or positive. Otherwise the message waits for the
+// next wake-up. The counter is read under the mailbox's lock, so that the value from the actor's last run is seen.
 func (m *Mailbox) PostLazy(message any, urgent *atomic.Int32) bool {
 	m.mu.Lock()
 	if m.closed {

@@ -130,7 +130,7 @@ func (c deadLetterCollector) groups() []string {
 	return slices.Collect(maps.Keys(all))
 }
 
-// supersededCollector drops the series of deleted groups.
+// supersededCollector exports each group's count of superseded packets, and stops exporting it once the group is deleted.
 type supersededCollector struct {
 	*metric.CounterVec
 	relay *Relay

@@ -12,7 +12,7 @@ import (
 type packer struct {
 	partition *Partition
 	allowed   bool // true if the partition has reached repository.LevelPacked and Config.NeverPack is not set
-	// owed is the number of bytes that must still be packed to reach Config.PackShare. Packets are packed while owed is positive.
+	// owed is how many more bytes must be compressed to reach the configured fraction. Packets are compressed while it is positive.
 	owed float64
 
 	// These fields are reset for each entry, and are set at the entry's first compressible packet.

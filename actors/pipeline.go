@@ -13,7 +13,7 @@ const (
 	// needs time for fsyncs in addition to the round trip.
 	maxEntriesInFlight  = 16
 	entriesPerRoundTrip = 12
-	// nearEntries is how many entries a partition uses on a local network: one is answered while the next is in flight.
+	// nearEntries is how many entry buffers a partition needs on a local network: one is answered while the next is in flight.
 	nearEntries = 2
 	// roundTripRefresh is how long a partition caches the result of Config.QuorumRoundTrip.
 	roundTripRefresh = 500 * time.Millisecond
@@ -75,8 +75,8 @@ func (q *pipeline) recycle(e *entry) {
 	}
 }
 
-// mayPropose reports whether the next entry may be proposed now. If the entry only has to wait for the next beat,
-// mayPropose sets the timer. Otherwise the next finished entry wakes the loop.
+// mayPropose reports whether the next entry may be proposed now. If only the minimum interval between entries prevents that, mayPropose
+// sets a timer. Otherwise the next finished entry wakes the loop.
 func (p *Partition) mayPropose() bool {
 	q, r := &p.loop.pipeline, p.relay
 	switch n := q.entries.Len(); {

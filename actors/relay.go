@@ -192,7 +192,7 @@ func (r *Relay) Depths() map[string][repository.Priorities]uint64 {
 	})
 }
 
-// depthVisitor is the callback of repository.View.Depths.
+// depthVisitor receives one group's numbers of waiting packets and dead letters.
 type depthVisitor = func(g *repository.GroupConfig, waiting [repository.Priorities]uint64, dead uint64)
 
 // sumDepths is Depths for the groups that each visits.

@@ -18,8 +18,8 @@ func (r *Relay) Spelling(repo string) (spelling repository.Spelling, err error) 
 	return spelling, refuse.OrInternal(err)
 }
 
-// mustExist reports whether this name is allowed only for a repository that already exists. It reads only the
-// applied settings. So while the feature level is being raised, a packet may still be accepted under the old rule.
+// mustExist reports whether a repository name is not in canonical form, and so is allowed only for an existing repository. This rule
+// depends on the applied feature level, so it may miss a packet that arrives while the level is being raised.
 func (p *Partition) mustExist(repo []byte) (must bool) {
 	if reponame.IsCanonical(namespace.Plain(repo)) {
 		return false

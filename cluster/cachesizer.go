@@ -10,8 +10,8 @@ import (
 const (
 	// cacheSizingInterval is the time between two adjustments of the caches.
 	cacheSizingInterval = 250 * time.Millisecond
-	// A cache grows only if the far reads (see cacheDemand) of one interval total at least minFarReadBytes. They must also
-	// total at least 1/farReadDivisor of the applied bytes. So occasional lookups and retries read from the disk.
+	// A cache grows only if the reads that miss the normal cache total at least minFarReadBytes in one interval, and at least
+	// 1/farReadDivisor of the applied bytes. So occasional lookups and retries read from the disk.
 	minFarReadBytes = 64 << 10
 	farReadDivisor  = 32
 )
@@ -74,8 +74,8 @@ func (s *cacheSizer) resize() bool {
 	return sum > 0
 }
 
-// endInterval returns the extra cache bytes that the group needs, plus a margin for readers that fall further
-// behind. Without far reads, the result halves every two seconds.
+// endInterval returns the extra cache bytes that the group needs, plus a margin for readers that fall further behind. If no reads need the
+// extra bytes, the result halves every two seconds.
 func (d *cacheDemand) endInterval(totalBytes int64) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

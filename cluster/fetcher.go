@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// maxCatchUpBytes limits the unacknowledged bytes that all groups together have fetched for other replicas. Paced
-	// fetches wait at this limit, because a new entry may queue behind those bytes on the connection and in the
-	// receiver's log writer. Far replicas have a separate limit: this value plus the link's window.
+	// maxCatchUpBytes limits the unacknowledged bytes that all groups together have read from the log for lagging replicas. Background
+	// catch-ups wait at this limit, because a new entry may queue behind those bytes on the connection and in the receiver's log writer.
+	// Distant replicas have a separate limit, which is higher by the bytes needed to keep their link busy.
 	maxCatchUpBytes = 4 << 20
 	// maxCatchUpWait ends that wait, so that a replica with a hung disk does not stop the others
 	// from catching up. Each group's own limit still applies.
 	maxCatchUpWait = 100 * time.Millisecond
 )
 
-// fetcher is a goroutine that reads uncached entries for the raft cores, so that no driver waits for the disk. An engine has three
-// fetchers. One runs the paced jobs for near replicas, one runs the paced jobs for far replicas, and one runs all other jobs.
+// fetcher is a goroutine that reads uncached entries, so that raft never waits for the disk. An engine has three: one for rate-limited
+// catch-ups of near replicas, one for those of distant replicas, and one for all other reads.
 type fetcher struct {
 	engine *Engine
 	wakeup chan struct{} // capacity 1: a request was queued, or catch-up bytes were acknowledged

@@ -61,7 +61,7 @@ func (g *Gate) ReceiveSnapshot(_ identity.NodeID, id storage.RaftGroupID, m *pb.
 	return e.ReceiveSnapshot(id, m, body)
 }
 
-// Entries forwards to Engine.Entries.
+// Entries returns entries in [lo, hi) of a group's log. It returns ErrNoGroup if the engine is not set yet.
 func (g *Gate) Entries(id storage.RaftGroupID, lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	e := g.engine.Load()
 	if e == nil {

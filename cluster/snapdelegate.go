@@ -63,9 +63,9 @@ func (s *snapshotSender) delegations(req *snapshotRequest) (list []replica.Deleg
 	return list
 }
 
-// mayBeNear reports whether a replica may be a better sender than this leader. That is the case if the replica is in the receiver's zone and the
-// leader is not, or if the replica may be much nearer to the receiver. The returned duration becomes Delegation.Within, which only the delegate
-// can check. The replica cannot be near if the leader's round trips to the replica and to the receiver differ by more than that duration.
+// mayBeNear reports whether a replica may be a better sender of a snapshot than this leader. It is if only the replica is in the receiver's
+// zone. Otherwise its round trip to the receiver must be within the returned duration, which only the replica can check. That is impossible
+// if the leader's own round trips to the two differ by more than that duration.
 func (g *raftGroup) mayBeNear(id, receiver storage.ReplicaID) (within time.Duration, ok bool) {
 	e := g.engine
 	if zoneOf := e.cfg.Zone; zoneOf != nil {
@@ -132,7 +132,7 @@ func (s *snapshotSender) setDelegate(req *snapshotRequest, id storage.ReplicaID)
 	req.progress.Sending, req.progress.Delegate = id != 0, id
 }
 
-// delegatedRequest is a snapshot that this node sends for a leader. The goroutine that submits the request holds snapshotSender.turn.
+// delegatedRequest is a snapshot that this node sends on a leader's behalf. Its submitter holds the lock snapshotSender.turn.
 type delegatedRequest struct {
 	req  *snapshotRequest
 	done chan error // buffered for the one result

@@ -26,7 +26,7 @@ type snapshotSender struct {
 	wakeup chan struct{}
 	// views is buffered for the one view that is being opened.
 	views chan viewResult
-	// turn is a lock (capacity 1) that is held while this node sends a snapshot, as a leader or as a delegate.
+	// turn is a lock (capacity 1) that is held while this node sends a snapshot, as the leader or on a leader's behalf.
 	turn chan struct{}
 	// unanswered is a semaphore with one element for each attempt in progress.
 	unanswered chan struct{}

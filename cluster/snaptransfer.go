@@ -49,7 +49,7 @@ type snapshotTransfer struct {
 	openedAt, loggedAt time.Duration
 }
 
-// runInTurn waits until this node is not sending a delegated snapshot, and then calls run.
+// runInTurn sends the snapshot, after any snapshot that this node is sending on another leader's behalf.
 func (t *snapshotTransfer) runInTurn(onItsWay func()) error {
 	t.sender.turn <- struct{}{}
 	endTurn := sync.OnceFunc(func() { <-t.sender.turn })

@@ -40,7 +40,7 @@ type logCensus struct {
 	written, retained int64 // bytes
 	// live estimates how many of the retained bytes are still needed.
 	live int64
-	// backlog is the sum of SpillPlanner.LiveBytes. Unlike logCensus.live, it is not capped at the size of the logs.
+	// backlog is the uncompressed size of all retained packets. It can exceed the size of the logs.
 	backlog int64
 	// held is set if a truncation waits for a lagging replica or a snapshot.
 	held bool
@@ -124,11 +124,11 @@ func (n *logCensus) differsFrom(before *logCensus) bool {
 	return false
 }
 
-// plan returns the truncations that this check should make, and the number of bytes that their spills may copy.
+// plan returns the log truncations that this check should make, and how many bytes of unsettled packets they may copy to the state.
 //
-// While workers are reducing the live bytes, little or nothing is copied, because the remaining packets will soon be
-// settled. Once the workers have stopped and at most an eighth of the log is live, the live bytes of all groups are
-// copied. The groups share the log's files, so even one small untruncated log would prevent freeing those files.
+// While workers are reducing the backlog, little or nothing is copied, because the remaining packets will soon be settled. Once the workers
+// have stopped and at most an eighth of the log is still needed, that part is copied for all groups. The groups share the log's files, so
+// even one small untruncated log would prevent freeing those files.
 func (c *timedCheck) plan(before, now *logCensus) (truncations []truncation, budget *int64) {
 	t := c.truncator
 	budget = t.cheapSpillBudget(false)

@@ -90,7 +90,7 @@ type tolerantPlanner struct{ *plannerMachine }
 
 func (tolerantPlanner) SpillableIndex(upTo uint64, _ bool) (uint64, error) { return upTo, nil }
 
-// Live bytes are counted before compression, so they can exceed the size of the log.
+// Workers are reducing a backlog whose uncompressed size exceeds the log. Its payloads must not be copied until the workers stop.
 func TestNothingIsCopiedWhileABacklogIsWorkedOff(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		r.cfg.SettledLogBytes = 1 << 20

@@ -51,7 +51,7 @@ func Unpack(ref repository.Ref, dst, payload []byte) ([]byte, error) {
 	return packet, nil
 }
 
-// StoredPayload is like Payload, but does not unpack. The payload is packed if ref.Saved is not 0.
+// StoredPayload appends a payload to dst in its stored form. That form is compressed if ref.Saved is not 0.
 func (s *State) StoredPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	dst, err := s.readPayload(ref, dst)
 	damaged := errors.Is(err, ErrDamaged) || errors.Is(err, storage.ErrCorrupt)

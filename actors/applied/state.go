@@ -197,7 +197,7 @@ func (s *State) View(f func(m *repository.View) error) error {
 	return f(&s.machine.View)
 }
 
-// Read is like View, except that f returns no error.
+// Read calls f with a read-only view of the state. f must not keep the view, and must be fast because it blocks Apply.
 func (s *State) Read(f func(m *repository.View)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

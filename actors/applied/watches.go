@@ -49,7 +49,7 @@ func (s *State) Watch(g repository.GroupID, repo string, priority repository.Pri
 	return s.watch(g, repo, priority, seq, false)
 }
 
-// WatchOutput is like Watch, but the wait also ends when the packet's live output changes.
+// WatchOutput returns a Watch that ends when the packet may be settled, or when its live output changes.
 func (s *State) WatchOutput(g repository.GroupID, repo string, priority repository.Priority, seq repository.Seq) (*Watch, error) {
 	return s.watch(g, repo, priority, seq, true)
 }

@@ -46,8 +46,8 @@ func (c *Census) Groups(ctx context.Context, ns namespace.ID) (list []*peerv1.Co
 	return list
 }
 
-// Waits returns two values for each group: the log time at which its oldest unsettled packet was accepted, and the number of packets that
-// debounce delays. Only non-zero values are returned. Waits reads the partitions that this node leads, and blocks in the same way as Groups.
+// Waits returns two values for each group: the log time of its oldest unsettled packet, and how many packets debounce delays. It omits
+// zeros. It waits for a scan of the partitions that this node leads; if ctx ends first, it uses the previous scan.
 func (c *Census) Waits(ctx context.Context) (oldest map[string]int64, debounced map[string]uint64) {
 	led, scope := c.led(), repository.Scope{All: true}
 	oldest, debounced = map[string]int64{}, map[string]uint64{}
@@ -64,7 +64,7 @@ func (c *Census) Waits(ctx context.Context) (oldest map[string]int64, debounced 
 	return oldest, debounced
 }
 
-// combine merges the current totals with the counts from the last survey. It returns only the groups that have work or dead letters.
+// combine merges the exact totals with the counts from the last scan of the lanes. It returns only groups with work or dead letters.
 func (c *Census) combine(p repository.PartitionID, totals []repository.GroupTotal, leased map[repository.GroupID]uint64, lanes surveyed) (out []*peerv1.CountedGroup) {
 	for _, t := range totals {
 		g := &peerv1.CountedGroup{Name: namespace.Plain(t.Name), Unsettled: t.Unsettled, InFlight: min(leased[t.ID], t.Unsettled), Dead: t.Dead, Counting: t.Counting}

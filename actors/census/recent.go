@@ -90,7 +90,7 @@ func (r *Recent) AddAll(now time.Duration, list []Accepted) {
 	r.accepted[ns] += uint64(inNamespace)
 }
 
-// TakeAccepted adds to sum how many packets each namespace has accepted since the previous call. These numbers are exact, unlike those of Counts.
+// TakeAccepted adds to sum the exact number of packets that each namespace has accepted since the previous call.
 func (r *Recent) TakeAccepted(sum map[namespace.ID]uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,11 +12,11 @@ import (
 // requires a pass over the repositories' records. One pass is usually enough, because the oldest lanes do not change
 // without a worker.
 
-// After a pass, the Census pauses. The pause grows by restPerRecord for each non-empty repository and each lane that the pass has read.
+// After scanning the repositories, the Census pauses for restPerRecord per non-empty repository and per lane that it has read.
 const restPerRecord = 100 * time.Microsecond
 
-// minUnindexedRest is the minimum pause between two passes for the same group. This pause accounts for the cost of
-// reading empty repositories, which restPerRecord does not include.
+// minUnindexedRest is the minimum pause between two scans for the same group. It accounts for the cost of reading empty repositories, which
+// do not lengthen the pause.
 const minUnindexedRest = 30 * time.Second
 
 // unindexedLanes holds, for one partition, the oldest lanes of each group that has no ready index. The map is never modified after it is built.

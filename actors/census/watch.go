@@ -16,7 +16,7 @@ import (
 // queue. A partition is read again only if it has changed, and only after a pause. The pause depends on the number of
 // reads and not on their duration, because reads take longer on a busy machine.
 const (
-	// watchedLanes is a budget that is divided among a node's groups and partitions. It limits how many lanes are read from an index or a list of suspects.
+	// watchedLanes limits how many possibly stuck lanes a node reads. It is divided among the node's groups and partitions.
 	watchedLanes  = 4096
 	maxWatchLimit = 32
 
@@ -41,8 +41,8 @@ type WatchedPartition struct {
 	Groups []WatchedGroup
 
 	term, applied uint64
-	// repeated is true if the previous read had the same applied index. Only then are all leases known, because
-	// the leader learns of a grant after Apply.
+	// repeated is true if no entry was applied since the previous read. Only then is the list of leases certainly complete, because the
+	// leader registers a lease shortly after Apply has granted it.
 	repeated          bool
 	readAt, restUntil time.Time
 	unindexed         unindexedLanes
@@ -139,8 +139,8 @@ func (c *Census) readWatched(p Partition, w *WatchedPartition, led int) (reads i
 	return reads, nil
 }
 
-// watchGroup reads the lanes that the indexes or the caller name. It then reads the lanes that are suspected of being stuck, until it has
-// found as many stuck lanes among them as the limit allows. It locks the state separately for each lane, so that Apply can run in between.
+// watchGroup reads the lanes that the indexes or the caller name. It then reads the lanes that have failed recently, until it has found the
+// given number of stuck ones among them. It locks the state for each lane separately, so that Apply can run in between.
 func (c *Census) watchGroup(p Partition, t repository.GroupTotal, also []string, limit, front int) (g WatchedGroup, reads int, err error) {
 	var names, suspects []string
 	now := c.nowMs()

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// In an outage every group fails in many repositories. The watch must not read and keep them all.
+// In an outage, every group fails in many repositories. The search for stuck lanes must read only a limited number of them.
 func TestManyGroupsShareTheLimitOfFailingLanes(t *testing.T) {
 	const groups, repos = 1024, 30
 	p := newPartition(t)

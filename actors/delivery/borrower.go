@@ -47,7 +47,7 @@ type borrower struct {
 }
 
 const (
-	// If the partition that lends a group's limits does not answer, sessions keep their credit for the waiting lanes for verdictWait.
+	// verdictWait is how long sessions keep their credit for waiting lanes while the partition that lends the limits has not answered.
 	verdictWait = time.Second
 	// recheckHead is how often the cost of a lane's first packet is read again while a limit delays it, because it may be cancelled.
 	recheckHead = time.Second

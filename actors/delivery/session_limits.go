@@ -173,8 +173,8 @@ func (b *borrower) endTurn(repo string) {
 }
 
 // recharge makes leases that are delivered again count against the group's rate and budget from now, because the worker may start their
-// packets only now. If it returns true, it has proposed a command, and calls r.finish once that is applied. The delivery must wait for the
-// command: if the worker settled first, the leases would still count from their old time.
+// packets only now. If it returns true, it has proposed a command, and the delivery continues once that is applied. The delivery must wait
+// for the command: if the worker settled first, the leases would still count from their old time.
 func (r *leaseHold) recharge(now time.Duration) bool {
 	s, pl := r.s, r.leader
 	if c := s.g.cfg.Load(); c.RateLimit|c.Budget == 0 {

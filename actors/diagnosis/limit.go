@@ -55,7 +55,7 @@ func (f *Facts) limitStatus() (s Status, ok bool) {
 	return s, true
 }
 
-// isHeld reports whether the group is held, and no trial packet is due yet.
+// isHeld reports whether a worker has stopped the whole group's deliveries, and that time has not passed yet.
 func (f *Facts) isHeld() bool {
 	return f.Limit.Waits && f.Limit.Resource == repository.ResourceTrials && f.Limit.UntilMs > f.NowMs
 }

@@ -60,7 +60,7 @@ func CauseOf(l *repository.WatchedLane, nowMs int64) (c Cause, sinceMs int64) {
 	return "", 0
 }
 
-// Given refines the cause c by taking into account r, which is the reason in the lane's status.
+// Given corrects a cause by the reason in the lane's status. For example, a queued lane becomes stuck if it has no worker.
 func (c Cause) Given(r Reason) Cause {
 	switch {
 	case c == CauseQueued && (r == NoWorker || r == Unresponsive || r == VariantStopped):
@@ -74,7 +74,7 @@ func (c Cause) Given(r Reason) Cause {
 // IsStuck reports whether a lane with this cause needs somebody to act.
 func (c Cause) IsStuck() bool { return c != "" && c != CauseQueued && c != CauseInWork }
 
-// Explain is like [Of], but uses the lane's cause to suggest a command that unblocks the lane. The command that [Of] suggests may only show details.
+// Explain returns a lane's status. If the lane is stuck, the suggested command is one that unblocks it, not one that shows details.
 func Explain(f *Facts, c Cause) Status {
 	s := Of(f)
 	switch c.Given(s.Reason) {

@@ -41,8 +41,8 @@ func NewSpiller(state State) *Spiller {
 	})
 }
 
-// SpillableIndex returns a log index that is at most upTo. Nearly all packets up to that index are settled, so a spill
-// up to there copies very little. The arguments are passed to [repository.View.SpillableIndex].
+// SpillableIndex returns a log index, at most upTo, up to which nearly all packets are settled. So truncating the log there requires little
+// copying. If patient is set, a busy repository's backlog stays in the log, because it will soon be settled.
 func (s *Spiller) SpillableIndex(upTo uint64, patient bool) (index uint64, err error) {
 	err = s.state.View(func(m *repository.View) (err error) {
 		index, err = m.SpillableIndex(upTo, patient)

@@ -43,8 +43,8 @@ func (r *contentReader) open(encoding waystationv1.ContentEncoding, content []by
 	}
 }
 
-// Preview implements LookupPacketRequest.preview: it truncates the content and each result in resp to the given size in
-// bytes. A second call changes nothing.
+// Preview replaces the packet's content in resp with its first bytes, decompressed, and truncates each result to the same size. A second
+// call changes nothing.
 func Preview(resp *waystationv1.LookupPacketResponse, size int) {
 	for _, g := range resp.GetGroups() {
 		if len(g.GetResult()) > size {

@@ -10,8 +10,8 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Erase is like Cancel, and also removes the packet's dead letters, results, output and kept content from the state.
-// The content remains in the replicas' logs, but only in entries before the index that the response reports.
+// Erase cancels a packet, and removes its dead letters, results, output and stored content from the state. The content remains in the
+// replicas' logs, but only in entries before the index that the response reports.
 //
 // If several packets have used the same id, Erase removes all of them, and returns the outcome of the last erase. The
 // sequence is 0 if none of these packets still has a record.
@@ -19,7 +19,7 @@ func (h *Handler) Erase(ctx context.Context, repo string, name PacketName) (*pee
 	return h.erase(ctx, repo, name, false)
 }
 
-// EraseForgotten is like Erase, but also accepts an id that the state no longer knows. It requires repository.LevelCombined.
+// EraseForgotten erases all data of the packets with the given id, even if the id is no longer known. It requires repository.LevelCombined.
 func (h *Handler) EraseForgotten(ctx context.Context, repo, id string) (*peerv1.CancelResponse, error) {
 	return h.erase(ctx, repo, PacketName{ID: id}, true)
 }

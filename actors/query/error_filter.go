@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/internal/errorgroup"
 )
 
-// ErrorFilter selects dead letters by their last errors. Its fields have the same meaning as in
-// waystationv1.CountDeadLettersRequest. The zero value selects all dead letters.
+// ErrorFilter selects dead letters by their last errors. ErrorGroup is the id of a set of similar errors. Text must occur in the error,
+// ignoring case. The zero value selects all dead letters.
 type ErrorFilter struct{ ErrorGroup, Text string }
 
 // Check returns a refusal if f is not valid.

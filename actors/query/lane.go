@@ -23,7 +23,7 @@ const (
 	maxLabeledPageBytes = 2 << 20
 )
 
-// LaneQuery asks for a page of a lane. Its fields have the same meaning as in waystationv1.ReadLaneRequest.
+// LaneQuery asks for a page of a lane. If From is 0, the page starts shortly before the group's next packet. A Limit of 0 means 50.
 type LaneQuery struct {
 	Repo, Group string
 	From        repository.Seq

@@ -61,7 +61,7 @@ type outputCall struct {
 	gone bool // true if neither the reader's run nor a later run is stored
 }
 
-// isFollowing reports whether the packet is pending and the applied state has reached the reader's position.
+// isFollowing reports whether the packet is unsettled, and this node has all the output that the reader has already received.
 func (a *outputCall) isFollowing() bool {
 	x, err := a.read()
 	return err == nil && x.Outcome == nil && !a.gone

@@ -91,7 +91,7 @@ type LookupOptions struct {
 	Failures bool
 }
 
-// Inspect is like Lookup, but accepts options.
+// Inspect returns a packet and its state in each group, or only in the group that o names.
 func (h *Handler) Inspect(ctx context.Context, repo string, name PacketName, o LookupOptions) (*PacketInfo, error) {
 	if err := name.check(); err != nil {
 		return nil, err

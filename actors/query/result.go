@@ -149,7 +149,8 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*waystatio
 	}
 }
 
-// isFinal reports whether a result is permanent. That is the case if no seek can queue the packet again, not even a seek that this node has yet to apply.
+// isFinal reports whether a result can no longer change. Only a seek could change it, so the group must never have had one, and the packet
+// must be deleted.
 func (a *resultCall) isFinal(x *waystationv1.PacketResult) bool {
 	var stored repository.RetainedPacket
 	err := a.p.View(func(m *repository.View) (err error) {

@@ -32,7 +32,7 @@ const (
 	excerptBytes = 60
 )
 
-// TextQuery asks for one step of a search. Its fields have the same meaning as in waystationv1.SearchPacketsRequest.
+// TextQuery asks for the next matches of Text in a repository's packets, ignoring case. Cursor is from the previous response, or empty.
 type TextQuery struct {
 	Repo, Text string
 	Limit      uint32

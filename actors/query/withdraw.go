@@ -24,7 +24,7 @@ func (h *Handler) Cancel(ctx context.Context, repo string, name PacketName) (*pe
 	return h.withdraw(ctx, p, w, (*repository.EntryBuilder).AddCancel)
 }
 
-// CancelIn is like Cancel, but affects only one group. The partition's feature level must be at least repository.LevelCostly.
+// CancelIn removes a waiting packet from one group only. The partition's feature level must be at least repository.LevelCostly.
 func (h *Handler) CancelIn(ctx context.Context, g repository.GroupID, repo string, name PacketName) (*peerv1.CancelResponse, error) {
 	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelCostly)
 	if err != nil {

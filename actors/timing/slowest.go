@@ -69,7 +69,7 @@ func (s *Slowest) Add(a *Attempt) {
 	}
 	s.list = s.list[:slowestKept]
 	oldest := slices.MinFunc(s.list, func(x, y Attempt) int { return x.EndedAt.Compare(y.EndedAt) })
-	// The margin avoids an update for every packet of a growing backlog, where each packet is slightly slower than the previous packet.
+	// Set the threshold 1/16 higher. In a growing backlog each packet is slightly slower than the last, and each would update the list.
 	last := s.list[slowestKept-1].Total()
 	s.bar.Store(int64(last + last/16))
 	s.barUntilNs.Store(oldest.EndedAt.Add(RememberFor).UnixNano())

@@ -121,7 +121,7 @@ func (u *auditUsage) record(key []byte) Record {
 	return Record{key, binary.BigEndian.AppendUint64(b, uint64(u.last))}
 }
 
-// auditCounter is the name that error messages use for the audit's usage records and writer records.
+// auditCounter is the name under which errors refer to the audit's bookkeeping records.
 const auditCounter = "audit counter"
 
 func readAuditUsage(r storage.Reader, key []byte) (u auditUsage, err error) {

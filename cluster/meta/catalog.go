@@ -46,7 +46,7 @@ func (c *Catalog[R]) In(id namespace.ID) []R {
 	return c.List[from:to:to]
 }
 
-// raiseRevision increases the revision and returns it. The receiver must belong to ch.next, as for the methods put and drop.
+// raiseRevision increases the revision and returns it. It modifies c, so c must be part of the new view, ch.next.
 func (c *Catalog[R]) raiseRevision(ch *stateChange) uint64 {
 	var none R
 	c.Revision = max(c.Revision+1, uint64(max(ch.atMs, 0)))

@@ -51,9 +51,9 @@ func (g *groupPlanner) successors() (able []storage.ReplicaID, others bool) {
 	return able, others
 }
 
-// chooseSuccessor chooses the next leader among the candidates in the best zones. It returns the preferred leader if
-// that replica is such a candidate. Otherwise it spreads the groups evenly over the candidates' nodes. If one node
-// leads all groups, chooseSuccessor picks the same successor for every group.
+// chooseSuccessor chooses the next leader among the candidates in the best zones. It returns the preferred leader if that replica is such a
+// candidate. Otherwise, if one node leads all groups, it picks the same node for every group. In all other cases it spreads the groups
+// evenly over the candidates.
 func (g *groupPlanner) chooseSuccessor(able []storage.ReplicaID) storage.ReplicaID {
 	best := slices.MinFunc(able, g.byZone)
 	able = slices.DeleteFunc(able, func(id storage.ReplicaID) bool { return g.byZone(id, best) > 0 })

@@ -76,7 +76,7 @@ func (w *testCluster) measure(what string) (s settling) {
 	return s
 }
 
-// settleMoving is like settle, but handles only the groups that are moving. Lost nodes do not confirm the deletion of their replicas.
+// settleMoving completes the pending moves: each moving group reports, and all nodes except the lost ones delete their retired replicas.
 func (w *testCluster) settleMoving() {
 	w.term++
 	for _, p := range w.view.Placements {

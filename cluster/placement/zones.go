@@ -49,8 +49,8 @@ func byZoneShare(a, b *memberNode) int {
 	return cmp.Compare(a.zone.chosen, b.zone.chosen)
 }
 
-// leadingOverload returns by how many replicas node n would exceed an even share if it got one more. It counts only a partition's first replica
-// in a preferred zone. Such replicas are spread evenly over the zone's nodes, because they may have to lead. ok is false for any other replica.
+// leadingOverload spreads the likely leaders evenly over a preferred zone's nodes. A partition's first replica in such a zone may have to
+// lead. The result is by how many of these node n would exceed an even share if it got one more. ok is false for other replicas.
 func (p *planner) leadingOverload(n *memberNode) (overload int, ok bool) {
 	if n.zone.chosen > 0 || n.zone.preference == len(p.settings.Preferred) {
 		return 0, false

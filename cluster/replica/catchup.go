@@ -14,10 +14,10 @@ const (
 	// nearEntries is how far a replica may be behind the cache without being paced. Under full load
 	// a healthy follower falls that far behind in one slow fsync.
 	nearEntries = 16
-	// nearEntriesIfFar replaces nearEntries for a far replica, because a long round trip keeps many small entries in flight.
+	// nearEntriesIfFar is the lag allowed for a distant replica before pacing starts. A long round trip keeps many small entries in flight.
 	nearEntriesIfFar = 256
-	// unpacedMessages is how many full append messages may be unacknowledged before an unpaced catch-up waits. A paced
-	// catch-up waits for each acknowledgement. Config.Window raises both limits.
+	// unpacedMessages is how many full append messages may be unacknowledged in a catch-up at full speed. A rate-limited catch-up waits for
+	// each acknowledgement. For a distant replica, Config.Window raises both limits.
 	unpacedMessages = 4
 	// creditPercent is the credit for each new byte of the log. It is above 100, so that a replica
 	// gains on its leader at any rate of proposals, however slow the pace is.
@@ -221,7 +221,7 @@ func (r *Replica) markCommit() {
 	}
 }
 
-// keepsUp computes the value of Progress.KeepsUp for a replica.
+// keepsUp reports whether a replica is distant, and has all entries that were committed 0.5 to 1 election timeouts ago.
 func (r *Replica) keepsUp(id storage.ReplicaID, pr *tracker.Progress) bool {
 	past := r.pastCommits[0]
 	return past > 0 && pr.Match >= past && pr.State == tracker.StateReplicate && r.window(id) > 0
@@ -298,7 +298,7 @@ func (r *Replica) recordUnapplied(m *pb.Message) {
 // CatchUpBytes returns the size of the entries that were fetched for near replicas and are not yet acknowledged.
 func (r *Replica) CatchUpBytes() int64 { return r.catchUpBytes(false) }
 
-// FarCatchUpBytes is like CatchUpBytes, but counts the entries for far replicas.
+// FarCatchUpBytes returns the size of the entries that were fetched for distant replicas and are not yet acknowledged.
 func (r *Replica) FarCatchUpBytes() int64 { return r.catchUpBytes(true) }
 
 func (r *Replica) catchUpBytes(far bool) (n int64) {

@@ -55,13 +55,13 @@ func (r *Replica) tickSlowly() {
 
 func (r *Replica) keepHeartbeatPace() {
 	if r.ticks%uint64(r.cfg.HeartbeatTicks) == 0 {
-		// RawNode accepts a local message only from a local sender. A replica that no longer leads ignores it.
+		// Make raft send heartbeats. It accepts this message only from a local sender, and ignores it if the replica no longer leads.
 		_ = r.rn.Step(&pb.Message{Type: pb.MsgBeat.Enum(), From: new(raft.LocalAppendThread)})
 	}
 }
 
-// joinElection starts the election up to two round trips early if another voter is already campaigning. Otherwise
-// that voter's campaign would fail, because the voters' timeouts expire at different times.
+// joinElection treats the leader as lost up to two round trips early if another voter is already campaigning. The voters' timeouts expire
+// at different times, and a voter that still trusts the leader would refuse its vote.
 func (r *Replica) joinElection(m *pb.Message) {
 	if m.GetType() != pb.MsgPreVote || r.extraTicks == 0 || r.ticks-r.leaderHeardAt < r.electionTicks()-r.extraTicks/2 {
 		return

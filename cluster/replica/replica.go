@@ -36,7 +36,7 @@ type Replica struct {
 	fetchJobs  []*FetchJob
 	applyFetch fetch
 	catchUps   catchUps
-	// pastCommits holds the last two commit indexes that markCommit has saved, oldest first.
+	// pastCommits holds the last two samples of the commit index, oldest first. A sample is taken twice per election timeout.
 	pastCommits [2]uint64
 	// inReady is set during raft's Ready.
 	inReady bool
@@ -55,8 +55,8 @@ type Replica struct {
 	// ticks counts all ticks. lastHeard holds the tick of each peer's last message.
 	ticks     uint64
 	lastHeard map[uint64]uint64
-	// extraTicks extends the election timeout; see distance.go. tickCredit accumulates the fractions of raft's
-	// next tick. leaderHeardAt is the tick of a leader's last message.
+	// extraTicks extends the election timeout for distant voters. Raft then ticks more slowly than the replica, and tickCredit carries the
+	// remainder. leaderHeardAt is the tick of a leader's last message.
 	extraTicks, tickCredit, leaderHeardAt uint64
 	// durableState is the highest index up to which the state is known to be durable.
 	// leaderTruncateBound is how far the leader allows its followers to truncate.

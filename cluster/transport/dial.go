@@ -18,7 +18,7 @@ func (t *Transport) dial(ctx context.Context, n identity.NodeID, kind ConnKind) 
 	return t.dialVia(ctx, n, kind, t.relayOf(n))
 }
 
-// dialVia is like dial, but connects through the given relay. To connect without a relay, pass the variable `direct`.
+// dialVia connects to a node through the given relay node, and exchanges hellos. The zero id means no relay. Close the result with closeConn.
 func (t *Transport) dialVia(ctx context.Context, n identity.NodeID, kind ConnKind, via identity.NodeID) (*dialledConn, string, error) {
 	if t.cluster.Load().IsZero() {
 		return nil, "", fmt.Errorf("dial %s: %w", n, ErrNotMember)

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// A peer also counts as far if its link is narrow. A link is narrow if one of these takes narrowDelay: writing
-	// narrowBytes, receiving a pong after narrowBytes were written, or emptying the far queue.
+	// A peer is treated as far away if its link is narrow (has little bandwidth). That is the case if any of these takes narrowDelay: writing
+	// narrowBytes, receiving a pong after narrowBytes were written, or sending the queued appends.
 	narrowDelay = 250 * time.Millisecond
 	narrowBytes = 128 << 10
-	// farMemory is how long a peer stays far after the last sign of a narrow link.
+	// farMemory is how long a peer is still treated as far away after the last sign of low bandwidth.
 	farMemory = 30 * time.Second
 )
 
@@ -25,7 +25,7 @@ const (
 	minWindow, maxWindow = 1 << 20, 64 << 20
 )
 
-// farness decides whether a peer is far.
+// farness tracks whether a peer has a long round trip or little bandwidth, and so needs a separate connection for appends.
 type farness struct {
 	// supported is set if both ends of the current raft connection support the extra connection kinds for far peers.
 	supported  atomic.Bool
@@ -60,8 +60,8 @@ func (p *peer) observePong(took time.Duration) {
 	p.routeAppends()
 }
 
-// observeBreak marks the peer as far if the raft connection timed out after large writes, because the pings may
-// have waited behind appends.
+// observeBreak treats the peer as far away if the raft connection timed out after large writes. The pings may have waited behind appends,
+// and a far peer gets a separate connection for those.
 func (p *peer) observeBreak(err error) {
 	if p.farness.sincePong.Swap(0) >= narrowBytes && errors.Is(err, os.ErrDeadlineExceeded) {
 		p.markFar()

@@ -210,7 +210,8 @@ func TestQueueOfACutLinkIsDropped(t *testing.T) {
 	})
 }
 
-// Without this fallback, heartbeats would arrive but appends would not, so a leader that cannot commit would never be replaced.
+// A distant peer's separate connection for appends cannot be opened. The appends must then use the raft connection. Otherwise only
+// heartbeats would arrive, so the leader could neither commit nor be replaced.
 func TestAppendsUseTheRaftConnectionWhileNoOtherOpens(t *testing.T) {
 	inBubble(t, func(t *testing.T, w *testNetwork) {
 		link := &slowLink{roundTrip: 80 * time.Millisecond, rate: 1 << 20}

@@ -94,7 +94,8 @@ func (f *farQueue) dropReplaced(q *replicaAppends, m *pb.Message) {
 	}
 }
 
-// unreadTail returns the last run if that run ends at the given index and its entries are not in memory. Otherwise it returns nil.
+// unreadTail returns the last queued append if it ends at the given index, and its entries have yet to be read from the log. Otherwise it
+// returns nil.
 func (q *replicaAppends) unreadTail(index uint64) *appendRun {
 	if n := len(q.runs) - 1; n >= 0 && q.runs[n].entryTerm != 0 && q.runs[n].last == index {
 		return &q.runs[n]
@@ -116,7 +117,7 @@ func (f *farQueue) pushIndexes(q *replicaAppends, it queuedMessage) {
 	}
 }
 
-// take removes the first run of the replica whose turn it is.
+// take removes and returns the first queued append of the replica whose turn it is.
 func (f *farQueue) take(now time.Duration) (run appendRun, ok bool) {
 	if f.turns.Len() == 0 {
 		return run, false

@@ -46,7 +46,7 @@ const (
 	ConnRaft     ConnKind = 1
 	ConnSnapshot ConnKind = 2
 	ConnRelay    ConnKind = 4
-	// ConnAppends and ConnSnapshotSeries are dialled only to a far peer that has set Hello.FarLinks.
+	// ConnAppends and ConnSnapshotSeries are extra connections to a distant peer. They are dialled only if it has set Hello.FarLinks.
 	ConnAppends        ConnKind = 3
 	ConnSnapshotSeries ConnKind = 5
 )

@@ -123,7 +123,8 @@ func (o *outbox) enqueueAppend(it queuedMessage) (wake chan struct{}, ok bool) {
 	return o.farWakeup, true
 }
 
-// setFar enables or disables the far queue. Enabling moves the queued appends to the far queue. Disabling has no effect unless that queue is empty.
+// setFar switches appends to or from the separate queue for a distant peer. Queued appends move into that queue, but not back: switching
+// back has no effect until it is empty.
 func (o *outbox) setFar(far bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

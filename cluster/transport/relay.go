@@ -19,7 +19,7 @@ const relayReady = 1
 
 var errNoRelay = errors.New("the relay has no link to the node")
 
-// tunnel is a connection through a relay. The wrapper prevents withoutTLS from unwrapping the TLS session with the relay.
+// tunnel is a connection through a relay node. The wrapper hides the TLS connection to the relay, so that no caller unwraps it.
 type tunnel struct{ net.Conn }
 
 // Close closes the connection without a TLS close notification, because sending the notification could block.

@@ -27,7 +27,7 @@ var ErrSnapshot = errors.New("snapshot not taken")
 // itself.
 var errWithdrawn = errors.New("the sender has withdrawn the snapshot")
 
-// serveSnapshots receives a single snapshot or a series. A series ends when a snapshot fails or the sender closes the connection.
+// serveSnapshots receives one snapshot or, on a ConnSnapshotSeries, several in a row until one fails or the sender closes.
 func (t *Transport) serveSnapshots(conn net.Conn, h Hello) {
 	in := readerOf(steadyReader{conn, t.allow(h.Node, t.cfg.Timeout)})
 	for follows := false; !follows || h.Kind == ConnSnapshotSeries; follows = true {
@@ -123,7 +123,7 @@ type snapshotReader struct {
 	complete bool // the whole body arrived and was verified
 	// follows is true if this snapshot is not the first snapshot on its connection.
 	follows bool
-	// uncounted is true if the metrics must ignore this transfer. It may not be a snapshot at all, but a delegation or the end of a series.
+	// uncounted is true if the metrics must ignore this transfer, because it may be only a request to send a snapshot, or the connection's end.
 	uncounted bool
 }
 
