@@ -11,9 +11,9 @@ import (
 
 var spacedComma = lazy.Regexp(`\s*,\s*`)
 
-// NormalizeFlagValue converts a flag's value to the form that pflag parses. pflag has no unit for days, so 7d becomes
-// 168h0m0s. pflag reads 010 as octal 8, but a number that is padded with zeros (for example by `seq -w`) is meant to be
-// decimal. pflag keeps the space after a comma as part of a list's next item. All other values are returned unchanged.
+// NormalizeFlagValue rewrites a flag's value where pflag would misread it. 7d becomes 168h0m0s, because pflag has no unit for days. Leading
+// zeros (as from `seq -w`) are dropped, because pflag reads 010 as octal 8. Spaces after a list's commas are dropped, because pflag would
+// keep them in the next item. All other values are returned unchanged.
 func NormalizeFlagValue(f *pflag.Flag, value string) string {
 	if f.Value.Type() == "duration" {
 		if d, err := days.Parse(value); err == nil {

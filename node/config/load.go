@@ -78,7 +78,7 @@ func (l *loader) readArguments(args []string) error {
 	return nil
 }
 
-// continuesList reports whether the value of a repeated flag is appended to the earlier value. If it is not, it replaces the earlier value.
+// continuesList reports whether a flag that is given twice should get both values. Otherwise the later value replaces the earlier one.
 func continuesList(flag, before, value string) bool {
 	alone := []string{"", "auto", "none"}
 	return slices.Contains([]string{"join", "trusted-proxies", "webhook-secrets"}, flag) && !slices.Contains(alone, before) && !slices.Contains(alone, value)

@@ -161,7 +161,7 @@ func (c *Caller) otherNamespace() *denial {
 // client that does not read, so its connection is then closed, unless the connection is a proxy's.
 const stuckCallWait = 500 * time.Millisecond
 
-// watchLife returns a context that is canceled when the caller's key or console session ends. It applies only to long-lived calls (the trait Lasts).
+// watchLife makes a long-lived call, such as a stream, end when the caller's key or console session stops being valid.
 func (c *Caller) watchLife(ctx context.Context) context.Context {
 	if !c.rule.Is(Lasts) || c.life == nil {
 		return ctx

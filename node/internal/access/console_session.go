@@ -40,7 +40,7 @@ func (g *Gate) SessionCookie() string {
 	return "waystation_" + g.cfg.Cluster.View().Cluster.ID.String()[:12]
 }
 
-// IdentifyToSignIn is like Identify, but is used for a call that begins a console session. It requires a key even if the cluster does not.
+// IdentifyToSignIn authenticates a browser's sign-in to the console. It requires a key even if the cluster allows calls without one.
 func (c *Caller) IdentifyToSignIn(ctx context.Context, authorization []string) error {
 	if len(authorization) == 0 {
 		return c.deny(unauthenticated(reasonNoKey, "signing in requires a key: send the header Authorization: Bearer KEY"))
@@ -57,7 +57,7 @@ func (c *Caller) IdentifyToSignIn(ctx context.Context, authorization []string) e
 
 // SignIn begins a console session, and returns its token. IdentifyToSignIn must have accepted the same authorization values.
 //
-// A sign-in is audited as a read. If it were audited as a change, any key could push the real changes out of the audit.
+// The audit log has separate size limits for reads and for changes. A sign-in counts as a read, so that sign-ins cannot push out changes.
 func (c *Caller) SignIn(authorization []string) (token string) {
 	key, _ := bearer(authorization)
 	c.sessionEnd = time.Now().Add(SessionLifetime)
@@ -67,7 +67,7 @@ func (c *Caller) SignIn(authorization []string) (token string) {
 	return base64.RawURLEncoding.EncodeToString(sessionCipher(hash, c.gate.cfg.Cluster.View().Cluster.ID).Seal(tag[:], nil, plain, nil))
 }
 
-// IdentifySession is like Identify, but takes the token of a console session instead of a key.
+// IdentifySession authenticates a browser by the token of its console session. The token contains the key in encrypted form.
 func (c *Caller) IdentifySession(ctx context.Context, token string) error {
 	data, err := base64.RawURLEncoding.Strict().DecodeString(token)
 	if err != nil || len(data) < len(hashTag{}) {
@@ -91,7 +91,7 @@ func (c *Caller) IdentifySession(ctx context.Context, token string) error {
 	return c.Identify(ctx, []string{"Bearer " + key})
 }
 
-// findHash returns the key hash that has the given tag. It blocks briefly if the node does not know the tag.
+// findHash finds a key's hash by its first bytes (the tag). If the tag is unknown, it briefly waits for newly created keys.
 func (c *Caller) findHash(ctx context.Context, tag hashTag) (apikey.Hash, error) {
 	hash, known := c.gate.current().byTag[tag]
 	if known {

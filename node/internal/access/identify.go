@@ -27,7 +27,7 @@ func noKeyFromEnv() *denial {
 		"that has the key in the worker's container. If it is set, check that the variable is not empty and that KEDA may read its secret")
 }
 
-// kedaKeepsConnection is appended to refusals for KEDA, because KEDA may have opened the connection for another trigger.
+// kedaKeepsConnection is advice for TLS refusals to the autoscaler KEDA, which may reuse a connection with another trigger's TLS settings.
 const kedaKeepsConnection = "KEDA before 2.20 keeps the TLS settings of the first trigger with this scalerAddress: " +
 	"restart its operator, or write the address as dns:///HOST:PORT#NAME, with a new NAME"
 
@@ -177,8 +177,8 @@ func (g *Gate) WebhookKeys(nsName, repo string) []*Key {
 	return keys
 }
 
-// IdentifyWebhook is like Identify, but is used for a webhook that must be signed with one of the given keys. It calls readBody
-// only if the request has a signature. Before it refuses, it briefly waits for key updates, because the key or secret may be new.
+// IdentifyWebhook authenticates a webhook, which must be signed with one of the given keys. It calls readBody only if the request has a
+// signature. Before it refuses, it briefly waits for key updates, because the key or secret may be new.
 func (c *Caller) IdentifyWebhook(keys []*Key, h http.Header, readBody func() ([]byte, error)) error {
 	if err := c.checkConn(false); err != nil {
 		return err
@@ -231,7 +231,7 @@ func (c *Caller) findSigner(keys []*Key, h http.Header, readBody func() ([]byte,
 	return d, nil
 }
 
-// webhookRepository returns the stored name of the repository to which a webhook's key is bound.
+// webhookRepository returns the only repository that this webhook key may publish to, prefixed with its namespace.
 func (k *Key) webhookRepository() string {
 	return k.Namespace.ID.Qualify(WebhookRepository(k.Stored.GetGrant()))
 }

@@ -169,7 +169,7 @@ func (c *Caller) acquire(ctx context.Context, accounts quota.Share, slot quota.S
 	return nil
 }
 
-// acquireIn takes a slot in one account. A call with a deadline never takes a long-lived slot, because its connection is closed after the call.
+// acquireIn takes a connection or request slot from one account's limit. A call with a deadline (a webhook) waits for a free slot.
 func (c *Caller) acquireIn(ctx context.Context, a *quota.Account, slot quota.Slot, lasting bool) bool {
 	if c.deadline.IsZero() {
 		return a.Acquire(ctx, slot, lasting)

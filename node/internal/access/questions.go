@@ -7,20 +7,20 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// questionInterval is the mean time between two queries to meta about unknown keys, in the whole cluster. Each node
-// therefore multiplies it by the number of nodes.
+// questionInterval is how often the whole cluster may ask meta's leader whether an unknown key was just created. To keep that total rate,
+// each node pauses for this interval times the number of nodes.
 const questionInterval = 100 * time.Millisecond
 
-// newQuestions returns the Rounds that refresh the node's keys when a caller's key is unknown, because the key may be
-// new. Anybody can trigger these rounds, so they run much less often than the rounds for admitted callers.
+// newQuestions returns the rate-limited refresh of the node's keys that runs when a caller shows an unknown key, which may be new. Anybody
+// can trigger this refresh with an invented key, so it runs much less often than the refresh for authenticated callers.
 func newQuestions(c Cluster) *Rounds {
 	return NewRounds(
 		func() error { return c.Confirm(context.Background()) },
 		func() time.Duration { return questionInterval * time.Duration(max(c.Size(), 1)) })
 }
 
-// askForNewKeys brings the node's keys up to date before the caller is refused. A caller that floods the node does not
-// queue for a refresh, and may get the result of the previous refresh.
+// askForNewKeys refreshes the node's keys before an unknown key is refused, because the key may be new. A caller that floods the node does
+// not queue: if a refresh is already under way, that caller gets the result of the previous refresh.
 func (c *Caller) askForNewKeys(ctx context.Context) error {
 	if !c.gate.running.Load() {
 		return errStarting
@@ -36,8 +36,8 @@ func (c *Caller) askForNewKeys(ctx context.Context) error {
 	return nil
 }
 
-// unsignedWait is how long a webhook that needs no key waits for meta to have a leader. An election must not cause a
-// refusal, because many senders do not resend.
+// unsignedWait is how long an unsigned webhook waits for a leader of meta, which confirms that the repository needs no signature. Without
+// the wait, every election would refuse webhooks, and many senders never resend them.
 const unsignedWait = 3 * time.Second
 
 // AskForWebhookKeys refreshes the node's keys when the node knows no webhook key for a repository. It skips the refresh

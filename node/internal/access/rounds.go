@@ -27,7 +27,7 @@ type roundAnswer struct {
 	nextAt time.Time // the earliest start of the next round
 }
 
-// NewRounds returns Rounds that call the function ask. That function needs its own timeout: it gets no context, because it serves many callers.
+// NewRounds returns Rounds that run ask as the check. ask needs its own timeout: it serves many callers, so it gets no caller's context.
 func NewRounds(ask func() error, pause func() time.Duration) *Rounds {
 	r := &Rounds{ask: ask, pause: pause, turn: make(chan struct{}, 1)}
 	r.latest.Store(&roundAnswer{})
@@ -45,8 +45,8 @@ func (r *Rounds) Wait(ctx context.Context) error {
 	}
 }
 
-// WaitIfIdle is like Wait if no other caller is waiting. Otherwise it returns the latest answer at once, so that its
-// callers never form a queue.
+// WaitIfIdle runs a new check and returns its result, but only if no other caller is waiting for a check. Otherwise it returns the result
+// of the last check at once, so that its callers never form a queue.
 func (r *Rounds) WaitIfIdle(ctx context.Context) error {
 	select {
 	case r.turn <- struct{}{}:
@@ -56,7 +56,7 @@ func (r *Rounds) WaitIfIdle(ctx context.Context) error {
 	}
 }
 
-// answerAfter returns the result of a round that is newer than the given round. If there is no such round, it runs one. It releases r.turn.
+// answerAfter returns the result of a check with a higher number than the given one, and runs a check if necessary. It releases r.turn.
 func (r *Rounds) answerAfter(ctx context.Context, earlier uint64) error {
 	defer func() { <-r.turn }()
 	latest := r.latest.Load()

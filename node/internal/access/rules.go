@@ -17,8 +17,8 @@ type Rule struct {
 // Traits are the properties of a call.
 type Traits uint16
 
-// The traits are documented at CallSpec.Trait in waystation.proto. A call with the trait EndsItself watches Caller.Ended
-// instead of its context.
+// Traits are the properties of a call that affect its admission and audit (see CallSpec.Trait in waystation.proto). For example, a call
+// with EndsItself is not canceled when its key is revoked: it watches Caller.Ended and stops by itself.
 const (
 	OfCluster   Traits = 1 << waystationv1.CallSpec_OF_CLUSTER
 	KeyOnly     Traits = 1 << waystationv1.CallSpec_KEY_ONLY

@@ -66,7 +66,7 @@ func (c *Caller) CheckRead(repo string) error {
 	return nil
 }
 
-// CheckNext returns a refusal unless the caller may publish a settlement's next packets to the given repository.
+// CheckNext checks that the caller may publish to the repository. It is for the follow-up packets that a worker attaches to a settlement.
 func (c *Caller) CheckNext(repo string) error {
 	switch {
 	case !c.Has(Publish):

@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
-// Access implements keys.Cluster. It also implements those methods of access.Cluster that take a context.
+// Access connects key management and access control to the rest of the cluster. It implements keys.Cluster and part of access.Cluster.
 type Access struct{ admin *Admin }
 
 // View implements keys.Cluster.
@@ -36,7 +36,7 @@ func (x *Access) NoteAccessUse(ctx context.Context, uses []meta.AccessUse) error
 	return x.admin.Calls.NoteAccessUse(ctx, uses)
 }
 
-// Share implements quota.Cluster. A node that misses a usage report admits slightly more than the limit.
+// Share tells the other nodes how much of each limit this node uses. A node that misses a report admits slightly more than the limit.
 func (x *Access) Share(ctx context.Context, usage []*peerv1.AccountUsage) {
 	q := &peerv1.ShareUsageRequest{Node: x.admin.Self.String(), Accounts: usage}
 	peers.Ask(ctx, x.admin.Member.OthersRunning(), peerv1.PeerClient.ShareUsage, nil, q)

@@ -66,7 +66,7 @@ type Config struct {
 	Unrecoverable func(*actors.Partition) bool
 	// Problem describes a problem that does not stop this node from serving, or returns "".
 	Problem func() string
-	// MachineFindings returns the findings about this node's machine, such as its disk and clock.
+	// MachineFindings returns the current problems of this node's machine, such as its disk and clock.
 	MachineFindings func() []*waystationv1.Finding
 	// MarkFolder records a feature level in the data folder, so that a version that does not support the level refuses to open the folder.
 	MarkFolder func(level uint32) error
@@ -158,10 +158,9 @@ func (a *Admin) Run(ctx context.Context) {
 	tasks.Wait()
 }
 
-// keyService gives keys.Service a second name, so that it can be embedded beside scheduler.Service.
 type keyService = keys.Service
 
-// management serves the API's management calls. Each call goes to the embedded part that has a method with the call's name.
+// management combines, by embedding, the parts that serve the API's management calls. Each call goes to the method with the call's name.
 type management struct {
 	*Admin
 	*Namespaces
@@ -175,13 +174,13 @@ type management struct {
 	api.Unimplemented // placeholders for the calls that package api serves itself
 }
 
-// Management returns the arguments of api.Calls.SetManagement.
+// Management returns the server for the API's management calls, and the meter that tells autoscalers how many workers a group needs.
 func (a *Admin) Management() (waystationv1.WaystationServer, api.DemandMeter) {
 	schedules := scheduler.NewService(scheduleHost{a}, a.Calls)
 	return management{a, a.Namespaces, a.groupControl, a.listings, a.overview, schedules, a.keys, a.Audit, a.lastBackup, api.Unimplemented{}}, scalerMeter{a.demand, a}
 }
 
-// PeerService has the administration methods of peerv1.PeerServer. Each method is in the file about its subject.
+// PeerService answers the administrative requests of other nodes (part of peerv1.PeerServer). Its methods are spread over this package.
 type PeerService struct {
 	admin *Admin
 	*listing.Listings
@@ -194,7 +193,7 @@ type PeerService struct {
 	*lastBackup
 }
 
-// Leaders implements listing.Cluster and demand.Cluster.
+// Leaders returns this node and every other node that leads a partition.
 func (a *Admin) Leaders() peers.Nodes { return a.Member.Leaders() }
 
 // ReconcileInterval is how often the node calls Reconcile without being notified of a change.

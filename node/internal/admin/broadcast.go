@@ -97,8 +97,8 @@ func (b *partitionBroadcaster) pendingLeaders(done map[uint32]bool) peers.Nodes 
 	return b.admin.Member.Select(ids...)
 }
 
-// applyLocal applies q to the partitions that this node leads, and returns the partitions where it succeeded. It fails
-// only if no partition succeeded.
+// applyLocal applies a broadcast change (a command or a new feature level) to the partitions that this node leads. It returns the
+// partitions where the change succeeded, and fails only if there are none.
 func (b *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadRequest) (*peerv1.SpreadResponse, error) {
 	out := &peerv1.SpreadResponse{}
 	var err error
@@ -124,7 +124,7 @@ func raiseAndList(ctx context.Context, partitions []*actors.Partition, level uin
 	return done, err
 }
 
-// proposeInLed applies q's command to the partitions that this node leads, and returns the partitions where it succeeded.
+// proposeInLed proposes q's command in each partition that this node leads and that lacks the change. It returns those that now have it.
 func (b *partitionBroadcaster) proposeInLed(ctx context.Context, q *peerv1.SpreadRequest) (done []uint32, err error) {
 	has, add, err := b.commandFor(q)
 	if err != nil {
@@ -152,8 +152,8 @@ func (b *partitionBroadcaster) proposeInLed(ctx context.Context, q *peerv1.Sprea
 	return done, errors.Join(errs...)
 }
 
-// Spread implements peerv1.PeerServer. It passes a group's new settings to this node's sessions before it answers, so that
-// a pull directly after `group resume` gets packets.
+// Spread applies a change that another node has broadcast. It passes a group's new settings to this node's worker sessions before it
+// answers, so that a pull directly after `group resume` gets packets.
 func (s *PeerService) Spread(ctx context.Context, q *peerv1.SpreadRequest) (*peerv1.SpreadResponse, error) {
 	out, err := s.admin.broadcaster.applyLocal(ctx, q)
 	if err != nil {

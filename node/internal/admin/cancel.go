@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/route/scope"
 )
 
-// CancelPacket serves the API call with the same name.
+// CancelPacket withdraws a packet from one group, or from all groups that have not settled it.
 func (a *Admin) CancelPacket(ctx context.Context, q *waystationv1.CancelPacketRequest) (*waystationv1.CancelPacketResponse, error) {
 	w := withdrawal{}
 	if q.GetGroup() != "" {
@@ -44,7 +44,7 @@ type withdrawal struct {
 	group     string // if set, the packet is cancelled only in the group with this stored name
 }
 
-// feature returns the feature level that the withdrawal needs, and a description of the withdrawal for error messages.
+// feature returns the cluster feature level that this kind of cancel or erase needs, and its name for error messages.
 func (w withdrawal) feature() (level uint32, what string) {
 	switch {
 	case w.erase:

@@ -32,8 +32,8 @@ func catalogRequest(namespaces []meta.Namespace, groups []meta.ConsumerGroup) *p
 	return &peerv1.SpreadRequest{What: &peerv1.SpreadRequest_Catalog{Catalog: c}}
 }
 
-// groupsRequest builds the request that applies the groups and their namespaces to the partitions. It omits a group whose
-// namespace is not in v. Below feature level meta.FeatureManaged, the caller must pass exactly one group.
+// groupsRequest builds the request that tells the partitions about the groups and their namespaces. It omits a group whose namespace is not
+// in v. Older nodes accept only one group per request, so pass exactly one below feature level meta.FeatureManaged.
 func groupsRequest(v *meta.View, groups []meta.ConsumerGroup) *peerv1.SpreadRequest {
 	if len(groups) == 1 && !namespace.IsQualified(groups[0].Name) {
 		return groupRequest(groups[0])

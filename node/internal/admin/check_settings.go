@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/node/internal/admin/scheduler"
 )
 
-// CheckSettings serves the API call with the same name.
+// CheckSettings validates the settings of a group, namespace or schedule, and returns them as they would be stored.
 func (a *Admin) CheckSettings(_ context.Context, q *waystationv1.CheckSettingsRequest) (*waystationv1.CheckSettingsResponse, error) {
 	var err error
 	resp := &waystationv1.CheckSettingsResponse{}

@@ -99,7 +99,6 @@ func (a *Admin) setNodeState(ctx context.Context, node string, state meta.NodeSt
 	return warning, a.Calls.SetNodeState(ctx, n.ID, state)
 }
 
-// findNode finds a node by its name or id.
 func findNode(v *meta.View, node string) (meta.Node, bool) {
 	n, ok := v.NodeByName(node)
 	if id, err := identity.ParseNodeID(node); !ok && err == nil {

@@ -19,7 +19,6 @@ import (
 // maxEraseWaitMs limits how long one call waits for the confirmations.
 const maxEraseWaitMs = 60_000
 
-// erasedIn is the outcome of an erase in one repository.
 type erasedIn struct {
 	*peerv1.CancelResponse
 	repo      string
@@ -51,8 +50,8 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	return resp, ctx.Err()
 }
 
-// eraseEverywhere erases every packet that the request names. One id can name both a packet in the repository and an
-// unordered packet, and the cluster may have forgotten the id of either.
+// eraseEverywhere erases every packet that the request names. One id can name two packets: an ordered packet in the repository, and an
+// unordered packet, which is stored under a derived repository name. The cluster may have forgotten the id of either.
 func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacketRequest) (list []erasedIn, err error) {
 	var named query.PacketName
 	w, id := withdrawal{erase: true, forgotten: q.GetForgotten()}, query.PacketName{ID: q.GetPacketId()}
@@ -90,7 +89,7 @@ func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacket
 	return []erasedIn{first, second}, err
 }
 
-// confirmedByBoth adds the second response's pending nodes to the first response. The second response may be nil.
+// confirmedByBoth merges two erase results: a node that is still pending in either result is pending in the merged one. other may be nil.
 func confirmedByBoth(resp, other *waystationv1.ErasePacketResponse) *waystationv1.ErasePacketResponse {
 	for i, node := range other.GetPending() {
 		if !slices.Contains(resp.GetPending(), node) {
@@ -101,7 +100,7 @@ func confirmedByBoth(resp, other *waystationv1.ErasePacketResponse) *waystationv
 	return resp
 }
 
-// adviseForgotten adds a remedy to the refusal of an unknown id, because the content may still be stored after the id is forgotten.
+// adviseForgotten extends an "unknown id" error with the advice to use --forgotten, because a content can stay on disk longer than its id.
 func adviseForgotten(err error) error {
 	r, ok := errors.AsType[*refuse.Refusal](err)
 	if !ok || r.Code != refuse.CodeNotFound || r.Field != "packet_id" {

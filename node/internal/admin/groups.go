@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// Groups manages the cluster's consumer groups. Meta stores all of them. A group is active
-// on this node once every partition has applied it. The methods take stored names.
+// Groups manages the cluster's consumer groups. Meta stores all of them. A group is active on this node once every partition has applied
+// it. The methods take group names with their namespace prefix.
 type Groups struct {
 	*Config
 	admin *Admin
@@ -71,7 +71,7 @@ func (g *Groups) Missing(name string) *refuse.Refusal {
 	return r
 }
 
-// find returns meta's record of a group, or a *refuse.Refusal. The last argument is a method of metaViews. It supplies the view that is searched.
+// find returns meta's record of a group, or a *refuse.Refusal. The function view fetches the view of meta, and decides how fresh it is.
 func (g *Groups) find(ctx context.Context, name string, view func(context.Context, viewTest) (*meta.View, error)) (meta.ConsumerGroup, error) {
 	v, err := view(ctx, listsGroup(name))
 	if err != nil {

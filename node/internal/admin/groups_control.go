@@ -22,7 +22,7 @@ func (a *Admin) newGroupControl() *groupcontrol.Control {
 	return groupcontrol.New(c)
 }
 
-// GroupID implements listing.Cluster and demand.Cluster.
+// GroupID returns the id of the named group in the namespace of ctx.
 func (a *Admin) GroupID(ctx context.Context, plain string) (repository.GroupID, error) {
 	name, err := scope.Group(ctx, plain)
 	if err != nil {

@@ -57,7 +57,7 @@ func (g *Groups) deactivate(id uint32, name string) {
 func (g *Groups) deactivateDeleted() {
 	deleted := g.newlyDeleted()
 	if len(deleted) > 0 {
-		// Catch up with meta, because a new group may have the same name. If the catch-up fails, the node acts on the deletion alone.
+		// First fetch meta's latest changes, in case a group was created again under a deleted name. If that fails, deactivate anyway.
 		_, _ = g.admin.views.current(context.Background())
 	}
 	for _, c := range deleted {

@@ -25,7 +25,7 @@ func (u *settingsUpdate) period(field, limitField string, givenLimit *uint32, gi
 	}
 }
 
-// newest checks the settings for delivering only the newest packet. Removing a setting removes the settings that depend on it.
+// newest checks newest_by and the settings that need it (debounce, stop_superseded). Clearing a setting clears those that need it.
 func (u *settingsUpdate) newest(c *repository.GroupConfig) {
 	s := u.s
 	u.checkNewestBy()

@@ -43,7 +43,7 @@ func (g *Groups) reconcile(ctx context.Context) error {
 	return errors.Join(dropped, g.spreadNamespaces(ctx, v), g.activateChanged(ctx, v), g.dropOrphanedProducers(ctx, v))
 }
 
-// Reconciled reports whether a pass of reconcile has activated all groups since the node's start.
+// Reconciled reports whether all groups have been made available on this node at least once since its start.
 func (g *Groups) Reconciled() bool { return g.progress.complete.Load() }
 
 // CheckActive returns nil only if the partitions have applied all namespaces in v and all groups in v are active.

@@ -53,7 +53,7 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 	return &waystationv1.CreateGroupResponse{Group: created}, err
 }
 
-// UpdateGroup implements api.Cluster. It preserves concurrent changes to other settings.
+// UpdateGroup changes the settings that are present in the request. It preserves concurrent changes to other settings.
 func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequest) (*waystationv1.UpdateGroupResponse, error) {
 	g := a.ConsumerGroups
 	name, err := scope.Group(ctx, q.GetName())
@@ -210,8 +210,8 @@ func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
 	}
 }
 
-// StopVariant stops deliveries to a group's variant. The argument run is the value of the variant's restart counter
-// that the caller has read. If the variant has changed since then, StopVariant does nothing.
+// StopVariant stops deliveries to a group's variant (a subset of its workers, such as a canary). The argument run counts the variant's
+// restarts, as the caller last saw them. If the variant was restarted or stopped since then, StopVariant does nothing.
 func (g *Groups) StopVariant(ctx context.Context, name string, run uint64, why string) error {
 	for {
 		record, ok := g.Meta.View().Group(name)
@@ -232,8 +232,8 @@ func (g *Groups) StopVariant(ctx context.Context, name string, run uint64, why s
 	}
 }
 
-// prepareResume changes cfg so that saving cfg ends the group's hold, and returns the effects for the response. It
-// returns nil unless s resumes the group. It does not raise the feature level, because a raise cannot be undone.
+// prepareResume handles `group resume`, and returns nil for other requests. It changes cfg so that saving it also ends a hold (a pause that
+// a worker asked for), and returns what has ended. It never raises the feature level for this, because a raise cannot be undone.
 func (a *Admin) prepareResume(ctx context.Context, cfg *repository.GroupConfig, s *waystationv1.GroupSettings) (*waystationv1.Resumed, error) {
 	if s == nil || s.Paused == nil || s.GetPaused() {
 		return nil, nil

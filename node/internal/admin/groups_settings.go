@@ -107,7 +107,7 @@ func (u *settingsUpdate) kindTTLs(c *repository.GroupConfig) {
 	}
 }
 
-// patterns sets one pattern list of a new group's filter. For an existing group, it refuses any change to the list.
+// patterns sets a new group's repository or kind patterns. For an existing group, it refuses any change to the patterns.
 func (u *settingsUpdate) patterns(field string, given []string, normalize func([]string) ([]string, error), creating bool, into *[]string) {
 	if len(given) == 0 {
 		return

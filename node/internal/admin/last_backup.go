@@ -41,7 +41,7 @@ func newLastBackup(a *Admin) (*lastBackup, error) {
 	return l, s.Register(a.Registerer)
 }
 
-// RecordBackup serves the API call with the same name.
+// RecordBackup tells the running nodes that a backup has succeeded, so that they export its time as a metric.
 func (l *lastBackup) RecordBackup(ctx context.Context, q *waystationv1.RecordBackupRequest) (*waystationv1.RecordBackupResponse, error) {
 	if start := q.GetStartedAt(); !start.IsValid() || start.GetSeconds() <= 0 {
 		return nil, refuse.Invalid("started_at", "is missing: give the time at which the backup began")
@@ -59,8 +59,8 @@ func (l *lastBackup) RecordBackup(ctx context.Context, q *waystationv1.RecordBac
 	return &waystationv1.RecordBackupResponse{}, nil
 }
 
-// NoteBackup implements peerv1.PeerServer. A time in the future would silence the alert on the
-// backup's age, so it is never stored or kept.
+// NoteBackup records the start time of the latest backup. A time in the future would silence the alert for overdue backups, so such a time
+// is replaced with the current time, and is overwritten if it is already stored.
 func (l *lastBackup) NoteBackup(ctx context.Context, q *peerv1.NoteBackupRequest) (*peerv1.NoteBackupResponse, error) {
 	select {
 	case l.writing <- struct{}{}:

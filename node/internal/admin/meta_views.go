@@ -20,7 +20,7 @@ type metaViews struct {
 }
 
 const (
-	// catchUpTimeout limits one round, and catchUpPause is the minimum time between two rounds.
+	// catchUpTimeout limits one attempt to catch up with meta's leader, and catchUpPause is the minimum time between two attempts.
 	catchUpTimeout = time.Second
 	catchUpPause   = 5 * time.Millisecond
 )
@@ -31,7 +31,7 @@ var refusalBehind = &refuse.Refusal{
 		"send again, or use another node",
 }
 
-// newMetaViews returns the views of a store. lastOperation must ask meta's leader only once. The last argument extends a timeout for distant nodes.
+// newMetaViews takes a function that asks meta's leader for its latest operation, without retries, and one that adds network delay to a timeout.
 func newMetaViews(store *meta.Store, lastOperation func(context.Context) (uint64, error), allow func(time.Duration) time.Duration) *metaViews {
 	round := func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), allow(catchUpTimeout))
@@ -62,7 +62,7 @@ func (m *metaViews) current(ctx context.Context) (*meta.View, error) {
 // viewTest reports whether a view contains the object that a request names.
 type viewTest func(*meta.View) bool
 
-// toFind returns the node's own view if it passes the test. Otherwise it catches up with meta's leader first.
+// toFind returns this node's view of meta if it has the wanted object. Otherwise it first catches up with meta's leader.
 func (m *metaViews) toFind(ctx context.Context, has viewTest) (*meta.View, error) {
 	if v := m.store.View(); has(v) {
 		return v, nil
@@ -70,8 +70,8 @@ func (m *metaViews) toFind(ctx context.Context, has viewTest) (*meta.View, error
 	return m.current(ctx)
 }
 
-// newestToFind is like toFind, but always tries to catch up with meta's leader first. Administrative calls use it, so
-// that they do not act on a deleted object with the same name.
+// newestToFind catches up with meta's leader, and returns the view. If that fails, an older view that has the wanted object is enough.
+// Administrative calls use it, so that they do not act on a deleted object whose name has been reused.
 func (m *metaViews) newestToFind(ctx context.Context, has viewTest) (*meta.View, error) {
 	_, err := m.current(ctx)
 	if v := m.store.View(); err == nil || has(v) {

@@ -27,7 +27,7 @@ func checkNamespaceName(name string) error {
 	return nil
 }
 
-// CreateNamespace serves the API call with the same name. It returns once every partition has the namespace.
+// CreateNamespace creates a namespace, and returns once every partition has it.
 func (r *Namespaces) CreateNamespace(ctx context.Context, q *waystationv1.CreateNamespaceRequest) (*waystationv1.CreateNamespaceResponse, error) {
 	if err := checkNamespaceName(q.GetName()); err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (r *Namespaces) spread(ctx context.Context, record meta.Namespace, s *wayst
 	return r.toProto(record)
 }
 
-// UpdateNamespace serves the API call with the same name. It preserves concurrent changes to other settings.
+// UpdateNamespace changes the settings that are present in the request. It preserves concurrent changes to other settings.
 func (r *Namespaces) UpdateNamespace(ctx context.Context, q *waystationv1.UpdateNamespaceRequest) (*waystationv1.UpdateNamespaceResponse, error) {
 	if err := checkNamespaceName(q.GetName()); err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (r *Namespaces) tryUpdate(ctx context.Context, q *waystationv1.UpdateNamesp
 	return r.admin.Calls.SetNamespace(ctx, record.ID, record.Version, c.Append(nil))
 }
 
-// DeleteNamespace serves the API call with the same name. A partition without a leader drops the namespace after its next election.
+// DeleteNamespace deletes a namespace with everything in it. A partition without a leader drops the namespace after its next election.
 func (r *Namespaces) DeleteNamespace(ctx context.Context, q *waystationv1.DeleteNamespaceRequest) (*waystationv1.DeleteNamespaceResponse, error) {
 	if err := checkNamespaceName(q.GetName()); err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (r *Namespaces) DeleteNamespace(ctx context.Context, q *waystationv1.Delete
 	return &waystationv1.DeleteNamespaceResponse{}, nil
 }
 
-// GetNamespace serves the API call with the same name.
+// GetNamespace returns a namespace's settings, and how much it stores.
 func (r *Namespaces) GetNamespace(ctx context.Context, q *waystationv1.GetNamespaceRequest) (*waystationv1.GetNamespaceResponse, error) {
 	if err := checkNamespaceName(q.GetName()); err != nil {
 		return nil, err
@@ -189,7 +189,7 @@ func (r *Namespaces) GetNamespace(ctx context.Context, q *waystationv1.GetNamesp
 	return out, nil
 }
 
-// ListNamespaces serves the API call with the same name. The cursor is the name of the previous page's last namespace.
+// ListNamespaces returns a page of namespaces, sorted by name. The cursor is the name of the previous page's last namespace.
 func (r *Namespaces) ListNamespaces(ctx context.Context, q *waystationv1.ListNamespacesRequest) (*waystationv1.ListNamespacesResponse, error) {
 	if q.GetLimit() > maxNamespacesPage {
 		return nil, refuse.Invalid("limit", "must be at most 1,000")

@@ -21,11 +21,11 @@ import (
 const (
 	defaultSlowPackets = 20
 	maxSlowPackets     = 200
-	// maxSlowOfNode is how many packets each node returns if the caller's key is limited to some repositories.
+	// maxSlowOfNode is how many packets each node returns for a key that may see only some repositories. The others are filtered out later.
 	maxSlowOfNode = 1000
 )
 
-// ListSlowPackets serves the API call with the same name. It asks every node, because a former leader remembers packets too.
+// ListSlowPackets returns the slowest packets of the last 15 minutes. It asks every node, because a former leader remembers packets too.
 func (a *Admin) ListSlowPackets(ctx context.Context, q *waystationv1.ListSlowPacketsRequest) (*waystationv1.ListSlowPacketsResponse, error) {
 	req, err := a.slowRequest(ctx, q)
 	if err != nil {

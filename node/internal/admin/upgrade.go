@@ -37,7 +37,7 @@ import (
 // markFoldersTimeout is how long the nodes have to mark their data folders.
 const markFoldersTimeout = 3 * time.Second
 
-// UpgradeCluster serves the API call with the same name.
+// UpgradeCluster turns on all features of the running version. Older versions can then no longer join the cluster.
 func (a *Admin) UpgradeCluster(ctx context.Context, _ *waystationv1.UpgradeClusterRequest) (*waystationv1.UpgradeClusterResponse, error) {
 	if err := a.requireLevel(ctx, a.TargetLevel, "the upgrade"); err != nil {
 		return nil, err
@@ -190,8 +190,8 @@ func (a *Admin) EnableUnordered(ctx context.Context) error {
 	return a.requireLevel(ctx, meta.FeatureCostly, "an unordered packet")
 }
 
-// CheckNextSupport implements api.Levels. The partition's leader checks the level itself, because this node's
-// view may lag behind an upgrade.
+// CheckNextSupport fails if a node is too old to publish the follow-up packets of a settlement. It checks the nodes' versions rather than
+// requiring the feature level, because this node's view may lag behind an upgrade. The partition's leader checks the level.
 func (a *Admin) CheckNextSupport() error {
 	v := a.Meta.View()
 	if v.Cluster.FeatureLevel >= meta.FeatureCostly {

@@ -61,7 +61,7 @@ func (s *PeerService) Workers(_ context.Context, q *peerv1.WorkersRequest) (*pee
 	return out, nil
 }
 
-// ListWorkers implements api.Cluster: it asks every node.
+// ListWorkers asks every node for the workers of one group or of all groups.
 func (a *Admin) ListWorkers(ctx context.Context, q *waystationv1.ListWorkersRequest) (*waystationv1.ListWorkersResponse, error) {
 	view := a.Meta.View()
 	if q.GetGroup() != "" {

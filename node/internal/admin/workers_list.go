@@ -152,7 +152,7 @@ func (l *workerList) ago(ms int64) *timestamppb.Timestamp {
 	return timestamppb.New(l.now.Add(-time.Duration(ms) * time.Millisecond))
 }
 
-// state returns the value of Worker.state. It checks the circuit breaker first, because a worker with an open breaker sends no heartbeats.
+// state names a worker's state. An open circuit breaker is checked first: such a worker sends no heartbeats, and would look unhealthy.
 func (m *mergedWorker) state() string {
 	switch self := m.newestReport.GetSelf(); {
 	case self.GetBreakerOpen():

@@ -29,9 +29,8 @@ func (t *timedOutPoll) covers(groups []string) bool {
 // maxGroupPolls is the number of groups up to which each is polled separately.
 const maxGroupPolls = 8
 
-// PollWorkers implements delivery.Config.Workers: it asks all nodes for their workers. A partition's leader needs
-// this to distinguish an absent worker from a worker that is busy with packets from another leader. It blocks for
-// at most member.ReportTimeout.
+// PollWorkers asks all nodes for their workers. A partition's leader needs this to distinguish an absent worker from a worker that is busy
+// with packets from another leader. It blocks for at most member.ReportTimeout.
 func (a *Admin) PollWorkers(ctx context.Context, groups []string) (byGroup map[string][]diagnosis.Worker) {
 	last := a.timedOutPoll.Load()
 	if last != nil && time.Since(last.at) < workerPollReuse && last.covers(groups) {

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/internal/admin/zones"
 )
 
-// PreferZones serves the API call with the same name. It accepts a zone without nodes, because nodes may be about to join that zone.
+// PreferZones sets the preferred zones for leaders. It accepts a zone without nodes, because nodes may be about to join that zone.
 func (a *Admin) PreferZones(ctx context.Context, q *waystationv1.PreferZonesRequest) (*waystationv1.PreferZonesResponse, error) {
 	err := a.changeZones(ctx, "zones", func(z *meta.ZoneSettings) error {
 		z.Preferred = q.GetZones()
@@ -29,7 +29,7 @@ func (a *Admin) PreferZones(ctx context.Context, q *waystationv1.PreferZonesRequ
 	return &waystationv1.PreferZonesResponse{Warning: config.UnknownZones(q.GetZones(), zones.Names(a.Meta.View().Members()))}, nil
 }
 
-// DrainZone serves the API call with the same name.
+// DrainZone asks for all leaderships to move out of a zone, or cancels that request. It returns before the leaders have moved.
 func (a *Admin) DrainZone(ctx context.Context, q *waystationv1.DrainZoneRequest) (*waystationv1.DrainZoneResponse, error) {
 	zone := q.GetZone()
 	if err := (meta.ZoneSettings{Drained: []string{zone}}).Validate(); err != nil {
@@ -110,7 +110,7 @@ func (a *Admin) zoneWarning(ctx context.Context, n identity.NodeID, state meta.N
 	}
 }
 
-// zoneCollector exports the verdict on each zone. Only meta's voters (at most five) export it, because each verdict needs a report from every node.
+// zoneCollector exports whether the cluster would survive each zone's loss. A scrape queries all nodes, so only meta's voters export this.
 type zoneCollector struct {
 	metric.Families
 	admin    *Admin

@@ -30,7 +30,6 @@ func (c *Conn) refuseHTTP1(body string) error {
 	return errHTTP1
 }
 
-// readPeeked returns the bytes that refuseHTTP1 has read.
 func (c *Conn) readPeeked(b []byte) int {
 	n := copy(b, c.peeked)
 	c.peeked = c.peeked[n:]

@@ -21,8 +21,8 @@ type Config struct {
 	HTTP1Refusal string
 	// Strangers is shared by the node's ports.
 	Strangers *Strangers
-	// SpareStrangers is how many unauthenticated connections may stay open beyond MaxStrangersPerAddress, for all addresses
-	// together. A burst of webhooks needs these connections, because a waiting webhook is not authenticated yet.
+	// SpareStrangers is how many unauthenticated connections may exceed the per-address limit, in total over all addresses. This lets a burst
+	// of webhooks through: a webhook counts as unauthenticated while it waits for its turn.
 	SpareStrangers int
 }
 

@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// lostAfter is how long a client's machine may leave data unacknowledged. It is less than the default lease.
+	// A client counts as lost once its machine has acknowledged no data for lostAfter. This is shorter than the default lease.
 	lostAfter = 22 * time.Second
 	// lostCheckInterval is how often a connection is checked for unacknowledged data.
 	lostCheckInterval = 2 * time.Second
-	// answerTime is how long the acknowledgement of the latest segment may take.
+	// answerTime is how long the most recently sent TCP segment may wait for its ACK before it counts as unanswered.
 	answerTime = 2 * time.Second
 )
 

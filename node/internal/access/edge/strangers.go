@@ -63,8 +63,8 @@ func (s *Strangers) add(c *Conn) {
 	}
 }
 
-// keepAsSpare adds c to the spare connections, and returns the connection to close, or nil. It finds the address that has the most spare
-// connections, and chooses that address's oldest connection, so that a flood cannot displace a smaller burst. The caller holds s.mu.
+// keepAsSpare keeps c open although its address is over its limit. If too many such connections exist, it returns one to close: the oldest
+// of the address that has the most, so that a flood from one address cannot displace others. The caller holds s.mu.
 func (s *Strangers) keepAsSpare(source netip.Addr, c *Conn) (displaced *Conn) {
 	limit := c.listener.cfg.SpareStrangers
 	if limit <= 0 {

@@ -20,7 +20,7 @@ const (
 	handoverWait = 200 * time.Millisecond
 )
 
-// query identifies a peerv1.DemandQuery.
+// query is a comparable form of a request for a group's demand.
 type query struct {
 	group      repository.GroupID
 	onlyActive bool

@@ -212,7 +212,7 @@ func worthUpdating(u repository.NamespaceUsage, elsewhere uint64) bool {
 	return high-low > room/roomDivisor || elsewhere == 0 && u.Elsewhere > 0
 }
 
-// propose proposes a command to the partition, waits for its results, and returns Results.Reclaimed.
+// propose runs a command in the partition, waits until it is applied, and returns the number of bytes that it evicted.
 func propose(ctx context.Context, p Partition, add func(*repository.EntryBuilder)) (uint64, error) {
 	var reclaimed uint64
 	err := cadence.Await(ctx, func(done func(error)) {

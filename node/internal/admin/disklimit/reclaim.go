@@ -15,7 +15,7 @@ import (
 const (
 	// reclaimTime limits the time that one round spends evicting. The next round evicts the remaining bytes.
 	reclaimTime = Interval
-	// itemsPerReclaim limits the packets and repositories that one entry examines.
+	// itemsPerReclaim limits how many packets and repositories one eviction command examines.
 	itemsPerReclaim = 1024
 )
 
@@ -43,9 +43,9 @@ func (x *Exchange) reclaim(ctx context.Context, led []int, claimed func() map[na
 	return nil
 }
 
-// planEvictions assigns each namespace's excess bytes to partitions, starting with the partition that has the oldest
-// spare packets. Equal shares would evict a packet in every partition for an excess of one byte. All nodes compute the
-// same plan from the same reports. The limits are read from x.partitions[known].
+// planEvictions decides which partitions evict the bytes by which a namespace exceeds its limit. It starts with the partition that has the
+// oldest evictable packets. An even split would evict a packet in every partition for an excess of one byte. All nodes compute the same
+// plan from the same reports. The limits are read from x.partitions[known].
 func (x *Exchange) planEvictions(known int, claimed func() map[namespace.ID]uint64) (list []eviction) {
 	type offer struct {
 		partition int

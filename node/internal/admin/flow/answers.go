@@ -18,7 +18,7 @@ import (
 // Horizon is how far into the future a forecast extends.
 const Horizon = forecast.Horizon * time.Minute
 
-// Rates returns a group's rates over the last minute. ok is false if no round of that minute was complete.
+// Rates returns a group's rates over the last minute. ok is false if no measurement in that minute covered all partitions.
 func (t *Tracker) Rates(id repository.GroupID) (r Rates, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,7 +53,7 @@ func (t *Tracker) forecastOf(id repository.GroupID) (line forecast.Line, ok bool
 	return line, ok
 }
 
-// History returns a group's measurements of the last hour, and its forecast. waystationv1.GetGroupHistoryResponse documents both lists.
+// History returns a group's measurements for each minute of the last hour, and its expected demand for each of the next ten minutes.
 func (t *Tracker) History(id repository.GroupID) (past []*waystationv1.GroupMinute, future []*waystationv1.ForecastMinute) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

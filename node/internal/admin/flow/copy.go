@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// pageGroups is the number of groups in a page. A full page is about a megabyte.
+	// pageGroups is how many groups' histories one response to another node holds. A full response is about a megabyte.
 	pageGroups = 64
 	// copySources is the number of nodes to copy from. One is not enough, because that node may also be new.
 	copySources = 2
 	copyTimeout = 30 * time.Second // the timeout for copying from one node
-	// copyRest is the pause between two copies, so that a cluster with many gaps does not copy constantly.
+	// copyRest is the minimum pause between two copies, so that a node whose measurements often fail does not copy constantly.
 	copyRest = 5 * time.Minute
 )
 
@@ -80,7 +80,7 @@ func (t *Tracker) page(after uint32) (page []*peerv1.FlowHistory) {
 	return page
 }
 
-// merge uses x to fill the gaps in a group's history. It also accepts a group that is not yet in this node's view of meta.
+// merge fills the gaps in a group's history from a saved or copied history. It also accepts a group that this node does not know yet.
 func (t *Tracker) merge(x *peerv1.FlowHistory) {
 	id, name := repository.GroupID(x.GetGroup()), namespace.ID(x.GetNamespace()).Qualify(x.GetName())
 	model, _ := forecast.Decode(x.GetModel()) // nil if the model is missing or has another version

@@ -84,7 +84,7 @@ func (t *Tracker) save() error {
 	return storage.ReplaceFile(t.cfg.Disk, t.cfg.Dir, fileName, func(w io.Writer) error { return t.write(w, page) })
 }
 
-// write compresses the given page of histories and all following pages with gzip, and writes them.
+// write writes all histories, compressed with gzip. The caller passes the first page of them, and write fetches the other pages.
 func (t *Tracker) write(to io.Writer, page []*peerv1.FlowHistory) error {
 	buffered := bufio.NewWriterSize(to, 64<<10)
 	zipped, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid

@@ -12,7 +12,7 @@ import (
 
 const (
 	hourMinutes = 60
-	// workDecay reduces the weight of old measurements, so that the time per packet depends mostly on the last ten active minutes.
+	// workDecay fades out old measurements, so that the mean time per packet reflects about the last ten minutes that had work.
 	workDecay = 0.9
 )
 
@@ -113,5 +113,5 @@ func (h *history) merge(x *peerv1.FlowHistory, model *forecast.Model) {
 	}
 }
 
-// belongsTo reports whether the history can belong to g. It compares names, because a group id can be reused after `recover` has lost the newest ids.
+// belongsTo reports whether the history can be g's. Ids are not enough: after `recover`, a new group may get the id of a lost group.
 func (h *history) belongsTo(g Group) bool { return !g.Deleted && (g.Name == "" || g.Name == h.name) }

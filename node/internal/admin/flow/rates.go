@@ -7,7 +7,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Rates holds a group's cluster-wide rates. The fields are documented in peerv1.SampledFlow.
+// Rates holds a consumer group's throughput and backlog, summed over all partitions.
 type Rates struct {
 	Arrived, Growth float64 // packets per second
 	Stable, Variant Work
@@ -45,7 +45,7 @@ func (r Rates) Done() float64 { return r.Work().Done }
 // Failed returns the failed attempts per second.
 func (r Rates) Failed() float64 { return r.Work().Failed }
 
-// These are the states of a group. waystationv1.GroupFlow documents them.
+// These states say whether a group's workers keep up with the arriving packets.
 const (
 	KeepingUp     = "keeping_up"
 	CatchingUp    = "catching_up"
@@ -62,8 +62,8 @@ const (
 	never = 30 * 24 * time.Hour
 )
 
-// Outlook returns the state of a group that is not paused. It takes the numbers of waiting and leased packets. catchUp is set only
-// in the state CatchingUp, and is computed from the backlog's growth, which also reflects packets that are superseded or expire.
+// Outlook says whether an unpaused group keeps up, given its numbers of waiting and leased packets. In the state CatchingUp, it also
+// estimates when the backlog is gone. The estimate uses the rate at which the backlog shrinks, so expired and superseded packets count.
 func (r Rates) Outlook(waiting, inFlight uint64) (state string, catchUp time.Duration) {
 	switch backlog := float64(waiting); {
 	case r.Done() == 0 && (waiting > 0 && inFlight == 0 || r.Unsettled > 0 && r.Failed() > 0):

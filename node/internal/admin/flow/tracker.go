@@ -22,12 +22,12 @@ const (
 	// askDelay is the wait before a node collects the other nodes' samples, so that those nodes have finished sampling.
 	askDelay   = time.Second
 	askTimeout = 2 * time.Second
-	// minuteRounds is the number of rounds per minute. A minute with fewer than minRounds measured rounds is a gap.
+	// minuteRounds is the number of measurements per minute. A minute with fewer than minRounds successful ones is recorded as unknown.
 	minuteRounds = int(time.Minute / sampleInterval)
 	minRounds    = 3
 
-	// A history takes about 2 KB, and a model takes another 13 KB. Groups beyond these limits get only rates, until
-	// another group has been idle for a week and frees its place.
+	// A group's history takes about 2 KB, and its forecast model another 13 KB. A group beyond these limits has its current rates, but no
+	// history or no forecast. A place becomes free when another group has been idle for a week.
 	maxHistories = 10_000
 	maxModels    = 4_000
 )

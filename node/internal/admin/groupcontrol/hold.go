@@ -29,7 +29,7 @@ func (c *Control) Hold(ctx context.Context, id repository.GroupID) (held bool, u
 	return held, untilMs
 }
 
-// hold is like Control.Hold, but checks only one partition. Only the group's home partition reliably knows that the gradual start is over.
+// hold reads a group's hold from one partition. Only the partition that manages the group's limits knows when the gradual restart is over.
 func (s *leaderService) hold(m *repository.View, p repository.PartitionID, id repository.GroupID) (held bool, untilMs int64) {
 	a, _ := m.Allowance(id, s.nowMs())
 	if a.Held {

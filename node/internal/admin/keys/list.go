@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// ListKeys serves the API call with the same name.
+// ListKeys lists either a namespace's keys or the cluster-wide keys, sorted by name.
 func (s *Service) ListKeys(ctx context.Context, q *waystationv1.ListKeysRequest) (*waystationv1.ListKeysResponse, error) {
 	if q.GetCluster() {
 		if err := access.FromContext(ctx).CheckCluster(); err != nil {

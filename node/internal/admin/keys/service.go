@@ -46,7 +46,7 @@ const (
 	revokedKept = meta.AuditRetention
 )
 
-// CreateKey serves the API call with the same name. A revoked key's name may be used again.
+// CreateKey creates a key, and returns its secret, which cannot be read again. A revoked key's name may be used again.
 func (s *Service) CreateKey(ctx context.Context, q *waystationv1.CreateKeyRequest) (*waystationv1.CreateKeyResponse, error) {
 	caller := access.FromContext(ctx)
 	next := &peerv1.StoredKey{CreatedMs: time.Now().UnixMilli(), CreatedBy: caller.Key().Name}
@@ -73,7 +73,7 @@ func (s *Service) CreateKey(ctx context.Context, q *waystationv1.CreateKeyReques
 	return &waystationv1.CreateKeyResponse{Key: key, Secret: secret, Unconfirmed: unconfirmed}, err
 }
 
-// UpdateKey serves the API call with the same name.
+// UpdateKey changes a key's limits or expiry.
 func (s *Service) UpdateKey(ctx context.Context, q *waystationv1.UpdateKeyRequest) (*waystationv1.UpdateKeyResponse, error) {
 	key, unconfirmed, err := s.change(ctx, q, false, func(old *access.Key) (*peerv1.StoredKey, error) {
 		next, err := editable(old)
@@ -85,7 +85,7 @@ func (s *Service) UpdateKey(ctx context.Context, q *waystationv1.UpdateKeyReques
 	return &waystationv1.UpdateKeyResponse{Key: key, Unconfirmed: unconfirmed}, err
 }
 
-// RotateKey serves the API call with the same name. A secret from before an earlier rotation stops being valid at once.
+// RotateKey gives a key a new secret. The previous secret stays valid for a while, and any older secret stops being valid at once.
 func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyRequest) (*waystationv1.RotateKeyResponse, error) {
 	overlap := defaultOverlap
 	if q.GetOverlap() != nil {
@@ -118,7 +118,7 @@ func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyReques
 	return &waystationv1.RotateKeyResponse{Key: key, Secret: secret, Unconfirmed: unconfirmed}, err
 }
 
-// RevokeKey serves the API call with the same name.
+// RevokeKey makes a key invalid, and ends its open calls.
 func (s *Service) RevokeKey(ctx context.Context, q *waystationv1.RevokeKeyRequest) (*waystationv1.RevokeKeyResponse, error) {
 	key, unconfirmed, err := s.change(ctx, q, false, func(old *access.Key) (*peerv1.StoredKey, error) {
 		next := proto.CloneOf(old.Stored)
@@ -234,7 +234,7 @@ func (s *Service) confirm(ctx context.Context, revision uint64) (unconfirmed []s
 	return unconfirmed
 }
 
-// RequireKeys serves the API call with the same name.
+// RequireKeys sets whether all nodes refuse calls without a key.
 func (s *Service) RequireKeys(ctx context.Context, q *waystationv1.RequireKeysRequest) (*waystationv1.RequireKeysResponse, error) {
 	data := []byte{1}
 	if q.GetOff() {

@@ -55,8 +55,8 @@ func (l *Listings) groupsPage(ctx context.Context, q *waystationv1.ListGroupsReq
 	return out, nil
 }
 
-// visibleGroups returns the sorted groups that the caller may see. If the caller's key has only the read permission,
-// the groups have no counts. In that case the requested order is ignored, because the order would reveal the counts.
+// visibleGroups returns the sorted groups that the caller may see. A key with neither the monitor nor the work permission must not see
+// packet counts. It gets the groups by name, because the requested order could reveal the counts.
 func (l *Listings) visibleGroups(ctx context.Context, by string) (rows []*waystationv1.Group, unanswered []uint32, err error) {
 	caller := access.FromContext(ctx)
 	if !caller.Has(access.Monitor | access.Work) {
@@ -73,7 +73,7 @@ func (l *Listings) visibleGroups(ctx context.Context, by string) (rows []*waysta
 	return rows, table.unanswered, nil
 }
 
-// GetGroupHistory serves the API call with the same name.
+// GetGroupHistory returns a group's current counts and rates, its traffic in the last hour, and a forecast.
 func (l *Listings) GetGroupHistory(ctx context.Context, q *waystationv1.GetGroupHistoryRequest) (*waystationv1.GetGroupHistoryResponse, error) {
 	id, err := l.cluster.GroupID(ctx, q.GetGroup())
 	if err != nil {
@@ -114,7 +114,7 @@ func urgency(g *waystationv1.Group) int {
 	return 0
 }
 
-// behindSince returns the time of a group's oldest packet. For groups that keep up, it returns a constant, so that their order is stable.
+// behindSince returns a sort key: the arrival of a group's oldest packet. Groups that keep up all get the same key, for a stable order.
 func behindSince(g *waystationv1.Group) int64 {
 	if oldest := g.GetCounts().GetOldestAcceptedAt(); oldest != nil && urgency(g) > 0 {
 		return oldest.AsTime().UnixMilli()

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/node/internal/admin/flow"
 )
 
-// tableLife returns how long a table is cached. The time grows with the number of groups and the duration of the last
-// count, so that counting uses only a small share of a busy node's CPU.
+// tableLife returns how long the table of all groups and their packet counts is cached. The time grows with the number of groups and with
+// the duration of the last count, so that counting uses little of a busy node's CPU.
 func tableLife(groups int, took time.Duration) time.Duration {
 	return min(max(2*time.Second, time.Duration(groups)*10*time.Millisecond, 200*took), 10*time.Second)
 }
@@ -91,7 +91,7 @@ func (l *Listings) fillTable(ctx context.Context, t *groupTable) error {
 	return nil
 }
 
-// flowOf returns the flow of g. The caller must have set g's counts. The last argument says whether those counts cover all partitions.
+// flowOf returns g's rates and whether g keeps up. g's packet counts must be set; the bool says whether they cover all partitions.
 func (l *Listings) flowOf(id repository.GroupID, g *waystationv1.Group, workers workerCounts, complete bool) *waystationv1.GroupFlow {
 	r, measured := l.Flows.Rates(id)
 	out := &waystationv1.GroupFlow{State: flow.Unknown, RateUsed: r.RateUsed, BudgetUsed: r.BudgetUsed}
@@ -124,7 +124,7 @@ func (l *Listings) flowOf(id repository.GroupID, g *waystationv1.Group, workers 
 	return out
 }
 
-// If one of a group's repositories has failed, the group counts as falling behind once its oldest packet reaches the age stuckAge.
+// A group with a failing repository counts as falling behind once its oldest packet is stuckAge old, even if the other repositories keep up.
 const stuckAge = time.Minute
 
 // backlogOf counts the packets that wait or are in back-off. It omits delayed and debounced packets, because their wait is intended.
@@ -132,7 +132,7 @@ func backlogOf(g *waystationv1.Group) uint64 {
 	return g.GetCounts().GetWaiting() + g.GetCounts().GetBackingOff()
 }
 
-// outlookOf is like Rates.Outlook, but also reports FallingBehind when a failure blocks old packets while the other repositories keep up.
+// outlookOf says whether a group keeps up. Even with good rates, it reports FallingBehind if a failure has blocked packets for a minute.
 func outlookOf(g *waystationv1.Group, r flow.Rates) (state string, catchUp time.Duration) {
 	c := g.GetCounts()
 	state, catchUp = r.Outlook(backlogOf(g), c.GetInFlight())

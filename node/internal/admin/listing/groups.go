@@ -22,7 +22,7 @@ const (
 	workersPage = 1000
 )
 
-// ListGroups serves the API call with the same name.
+// ListGroups returns a namespace's consumer groups, or one page of them, with their packet counts.
 func (l *Listings) ListGroups(ctx context.Context, q *waystationv1.ListGroupsRequest) (*waystationv1.ListGroupsResponse, error) {
 	if api.SelectsGroupsPage(q) {
 		return l.groupsPage(ctx, q)

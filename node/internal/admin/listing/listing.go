@@ -29,7 +29,7 @@ type Census interface {
 // namespace, and take and return plain names.
 type Cluster interface {
 	Groups(ctx context.Context) ([]*waystationv1.Group, error)
-	// GroupRecords returns meta's undecoded records of the groups in the namespace of ctx. The records have stored names.
+	// GroupRecords returns meta's undecoded records of the groups in the namespace of ctx. Their names include the namespace prefix.
 	GroupRecords(ctx context.Context) []meta.ConsumerGroup
 	// GroupID returns a group's id, or a refusal.
 	GroupID(ctx context.Context, name string) (repository.GroupID, error)

@@ -13,9 +13,9 @@ import (
 // scrapeWait is how long a scrape waits for a survey of the lanes before it uses the previous one.
 const scrapeWait = 500 * time.Millisecond
 
-// AgeCollector exports two metrics for each group: the age of the oldest unsettled packet, and the number of debounced packets.
-// It covers the partitions that this node leads, even if no worker is connected. The second argument returns stored group
-// names. Those groups are exported even if they have no packets. The function nowMs returns the log time in Unix milliseconds.
+// AgeCollector exports two metrics for each group: the age of the oldest unsettled packet, and the number of debounced packets. It covers
+// the partitions that this node leads, even if no worker is connected. The function groups lists the groups to export even if they have no
+// packets. The function nowMs returns the log time in Unix milliseconds.
 func AgeCollector(census Census, groups func() []string, names namespace.Names, nowMs func() int64) prometheus.Collector {
 	c := &ageCollector{census: census, groups: groups, nowMs: nowMs}
 	c.age = c.Group(names, "waystation_oldest_packet_age_seconds",

@@ -31,7 +31,7 @@ const (
 	RankTimeout = 45 * time.Second
 )
 
-// ListRepositories serves the API call with the same name.
+// ListRepositories returns the repositories with the largest backlog, the oldest waiting packet, or the most recent traffic.
 func (l *Listings) ListRepositories(ctx context.Context, q *waystationv1.ListRepositoriesRequest) (*waystationv1.ListRepositoriesResponse, error) {
 	req, err := l.rankRequest(ctx, q)
 	if err != nil {

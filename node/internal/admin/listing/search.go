@@ -25,7 +25,7 @@ const (
 	maxSearchedBytes = 1024
 )
 
-// SearchRepositories serves the API call with the same name.
+// SearchRepositories finds repositories by name or by packet id. Its work is limited, so it may return a cursor but no matches.
 func (l *Listings) SearchRepositories(ctx context.Context, q *waystationv1.SearchRepositoriesRequest) (*waystationv1.SearchRepositoriesResponse, error) {
 	req, err := searchRequest(ctx, q)
 	if err != nil {

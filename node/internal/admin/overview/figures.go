@@ -27,7 +27,7 @@ const (
 	revisedSteps = 2
 )
 
-// GetFigures serves the API call with the same name.
+// GetFigures returns the traffic and latencies of the last hour. A key limited to one namespace gets only that namespace's figures.
 func (o *Overview) GetFigures(ctx context.Context, q *waystationv1.GetFiguresRequest) (out *waystationv1.GetFiguresResponse, err error) {
 	now, step, confined := o.cfg.NowMs(), int64(stepMs), access.FromContext(ctx).Confined()
 	if confined {
@@ -78,7 +78,7 @@ func (o *Overview) askNamespace(ctx context.Context, ns namespace.ID, since int6
 	return nodes, missing(o.cfg.Member, answers)
 }
 
-// restoreFrom is the number of nodes that a restarted node asks for old samples. A few are enough, because each node copies all nodes' samples.
+// restoreFrom is how many nodes a restarted node asks for the samples it has lost. A few suffice, because each node keeps all nodes' samples.
 const restoreFrom = 2
 
 // copySamples fetches the other nodes' new samples into the history. It returns the nodes that did not answer.
@@ -110,7 +110,7 @@ func (o *Overview) ReadSamples(_ context.Context, q *peerv1.ReadSamplesRequest) 
 	return &peerv1.ReadSamplesResponse{Nodes: o.history.read(q.GetAfterMs(), func(id identity.NodeID) bool { return q.GetCopies() || id == o.cfg.Self })}, nil
 }
 
-// merge adds up the samples of one step. The sum is complete if there is a sample from every member, or from every partition's leader.
+// merge adds up the nodes' samples of one interval. The sum is partial unless all nodes, or the leaders of all partitions, have a sample.
 func merge(samples []*peerv1.Sample, step int64, partitions int) *waystationv1.FigurePoint {
 	p := &waystationv1.FigurePoint{At: wire.TimestampOf(samples[0].GetAtMs()), Leaderless: math.MaxUint32}
 	var accepted, settled, refused uint64
@@ -120,7 +120,7 @@ func merge(samples []*peerv1.Sample, step int64, partitions int) *waystationv1.F
 		accepted, settled, refused, led = accepted+s.GetAccepted(), settled+s.GetSettled(), refused+s.GetRefused(), led+int(s.GetLed())
 		receipts, waits = receipts.Plus(s.GetReceipts()), waits.Plus(s.GetWaits())
 		p.OldestSeconds = max(p.OldestSeconds, rounded(float64(s.GetOldestAgeMs())/1000))
-		// Use the healthiest report, because a disconnected node sees neither the other nodes nor their leaders.
+		// Use the most optimistic counts, because a node that is cut off wrongly reports all other nodes as down and all partitions as leaderless.
 		p.Nodes, p.NodesUp, p.Leaderless = max(p.Nodes, s.GetNodes()), max(p.NodesUp, s.GetNodesUp()), min(p.Leaderless, s.GetLeaderless())
 		p.LackingCopies = min(p.LackingCopies+s.GetLackingCopies(), uint32(partitions))
 	}

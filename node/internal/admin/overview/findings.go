@@ -44,7 +44,7 @@ func (c *check) add(list ...*waystationv1.Finding) {
 	}
 }
 
-// ListFindings serves the API call with the same name.
+// ListFindings returns the current problems that the caller may see, worst first.
 func (o *Overview) ListFindings(ctx context.Context, q *waystationv1.ListFindingsRequest) (*waystationv1.ListFindingsResponse, error) {
 	if q.GetLimit() > maxFindings {
 		return nil, refuse.Invalid("limit", "must be at most 1,000")

@@ -80,7 +80,6 @@ func (c groupCheck) run() {
 	}
 }
 
-// waitingFor returns the first lane whose status has one of the given reasons, or nil.
 func waitingFor(lanes []*peerv1.InspectedLane, reasons ...diagnosis.Reason) *peerv1.InspectedLane {
 	for _, l := range lanes {
 		if slices.Contains(reasons, diagnosis.Reason(l.GetLane().GetStatus().GetReason())) {
@@ -95,7 +94,7 @@ func (c groupCheck) isBehind(oldest *peerv1.InspectedLane) bool {
 	return age >= behindMs || age >= fallingMs && c.falling
 }
 
-// extent describes how many more packets and repositories are stuck. repos is the number of lanes with this problem, and l is the oldest of them.
+// extent returns a sentence on how much else is stuck. repos counts the repositories with this problem, and l is the one stuck longest.
 func (c groupCheck) extent(l *peerv1.InspectedLane, repos uint32) (text string) {
 	switch x := l.GetLane(); {
 	case causeOf(l) == diagnosis.CauseNoWorker: // report packets instead, because the count of repositories is incomplete

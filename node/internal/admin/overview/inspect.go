@@ -94,8 +94,8 @@ func oldestOfEachCause(all []candidate, limit int) (kept []candidate) {
 	return kept
 }
 
-// explain diagnoses the lanes and adds them to their groups. It skips a lane that is being processed, unless its packet is old
-// or waited long for the lease. A busy cluster always has such lanes, and diagnosing them may need a request to every node.
+// explain finds out why each lane is waiting, and adds it to its group. It skips a lane that a worker is processing, unless its packet is
+// old or waited long for the worker. A busy cluster always has such lanes, and diagnosing them may need a request to every node.
 func (o *Overview) explain(ctx context.Context, lanes []candidate, now int64, groups inspectedGroups) {
 	lanes = slices.DeleteFunc(lanes, func(c candidate) bool {
 		return c.cause == diagnosis.CauseInWork && now-c.sinceMs < behindMs && c.LeasedMs-c.sinceMs < fallingMs

@@ -39,7 +39,7 @@ type Config struct {
 	Groups iter.Seq[*repository.GroupConfig]
 	// GroupID returns the id of a group in the context's namespace, or a refusal.
 	GroupID func(ctx context.Context, name string) (repository.GroupID, error)
-	// Workers asks all nodes for the workers of the given groups. The groups are identified by their stored names.
+	// Workers asks all nodes for the workers of the given groups. The names must include the namespace prefix.
 	Workers func(ctx context.Context, groups []string) map[string][]diagnosis.Worker
 	// FallsBehind reports whether a group's backlog has grown within the last minute.
 	FallsBehind func(repository.GroupID) bool

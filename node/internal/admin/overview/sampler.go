@@ -59,7 +59,7 @@ func (s *sampler) sample(ctx context.Context, at int64) {
 	s.findOldest(ctx, total)
 	s.cfg.Relay.FullRepositories() // called only to drop the old entries from the relay's list of full repositories
 
-	// If the process was paused, the counts cover several steps, so the sample counts as a gap.
+	// If a sampling time was missed, for example while the process was paused, the counts cover several intervals. Discard such a sample.
 	gap := s.lastMs != 0 && at != s.lastMs+stepMs
 	if !gap {
 		s.history.add(s.cfg.Self, total)

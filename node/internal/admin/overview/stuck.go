@@ -68,7 +68,7 @@ func (o *Overview) inspectEverywhere(ctx context.Context, q *peerv1.InspectReque
 	return x
 }
 
-// compareLanes sorts lanes that lack a worker after the other stuck lanes, because a million such lanes would otherwise hide the others.
+// compareLanes sorts the lanes that only lack a worker after the other stuck lanes, because there can be a million, which would hide the rest.
 func compareLanes(a, b *peerv1.InspectedLane) int {
 	rank := func(l *peerv1.InspectedLane) int {
 		if c := causeOf(l); c == diagnosis.CauseNoWorker {
@@ -84,7 +84,7 @@ func compareLanes(a, b *peerv1.InspectedLane) int {
 
 func causeOf(l *peerv1.InspectedLane) diagnosis.Cause { return diagnosis.Cause(l.GetLane().GetCause()) }
 
-// ListStuckRepositories serves the API call with the same name.
+// ListStuckRepositories returns the repositories in which a group makes no progress unless somebody acts, each with the cause.
 func (o *Overview) ListStuckRepositories(ctx context.Context, q *waystationv1.ListStuckRepositoriesRequest) (*waystationv1.ListStuckRepositoriesResponse, error) {
 	if q.GetLimit() > maxStuck {
 		return nil, refuse.Invalid("limit", "must be at most 100")

@@ -55,7 +55,7 @@ const (
 
 var refusalExists = refuse.Invalid("name", "there is a schedule of this name: change it with `schedule set`")
 
-// CreateSchedule serves the API call with the same name.
+// CreateSchedule creates a schedule, which publishes one packet at each of its times.
 func (s *Service) CreateSchedule(ctx context.Context, q *waystationv1.CreateScheduleRequest) (*waystationv1.CreateScheduleResponse, error) {
 	d, set, err := s.prepare(ctx, q.GetName(), q.GetDefinition())
 	if err != nil {
@@ -96,7 +96,7 @@ func refusalOfMeta(err error) error {
 	return err
 }
 
-// UpdateSchedule serves the API call with the same name. Once it has returned, no packet of the old definition is published.
+// UpdateSchedule replaces a schedule's definition. Once it has returned, no packet of the old definition is published.
 func (s *Service) UpdateSchedule(ctx context.Context, q *waystationv1.UpdateScheduleRequest) (*waystationv1.UpdateScheduleResponse, error) {
 	d, set, err := s.prepare(ctx, q.GetName(), q.GetDefinition())
 	if err != nil {
@@ -153,7 +153,7 @@ func (s *Service) sinceAfterChange(sinceMs int64, was, d *waystationv1.ScheduleD
 	return changed.SinceAfterChange(old, sinceMs, s.cluster.NowMs())
 }
 
-// DeleteSchedule serves the API call with the same name. Once it has returned, the schedule publishes nothing.
+// DeleteSchedule deletes a schedule. Once it has returned, the schedule publishes nothing.
 func (s *Service) DeleteSchedule(ctx context.Context, q *waystationv1.DeleteScheduleRequest) (*waystationv1.DeleteScheduleResponse, error) {
 	record, _, err := s.find(ctx, q.GetName(), true)
 	if err != nil {
@@ -194,7 +194,7 @@ func (s *Service) find(ctx context.Context, name string, patient bool) (*meta.Sc
 	return nil, nil, &refuse.Refusal{Code: refuse.CodeNotFound, Field: "name", Message: "there is no such schedule in namespace " + namespace.FromContext(ctx).Name + ": " + remedy}
 }
 
-// ListSchedules serves the API call with the same name.
+// ListSchedules returns the schedules, sorted by name.
 func (s *Service) ListSchedules(ctx context.Context, q *waystationv1.ListSchedulesRequest) (*waystationv1.ListSchedulesResponse, error) {
 	page, cursor, err := s.page(ctx, q)
 	if err != nil {

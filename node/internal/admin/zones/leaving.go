@@ -11,7 +11,7 @@ import (
 
 // LeavingWarnings returns a warning for each node that the cluster needs in order to survive a zone's loss. It assumes that replicas can be moved.
 func (s *Survey) LeavingWarnings() map[identity.NodeID]string {
-	// Placement treats the nodes of one zone alike, so only one node of each kind is evaluated.
+	// Nodes with the same zone and state get the same warning, so the costly evaluation runs once for each such combination.
 	type kind struct {
 		zone  string
 		state meta.NodeState
@@ -30,8 +30,8 @@ func (s *Survey) LeavingWarnings() map[identity.NodeID]string {
 	return warnings
 }
 
-// fatalWithout returns the zones whose loss would stop the cluster after n has left. It reports them only if the cluster would survive
-// the loss of any zone if n stayed active. It checks two cases: either all other nodes that are down come back, or they all stay down.
+// fatalWithout returns the zones whose loss would stop the cluster after n has left. It returns nil if the cluster is at risk even with n.
+// It checks two cases: the nodes that are down now all come back, or they all stay down.
 func (s *Survey) fatalWithout(n *meta.Node) []string {
 	var down []identity.NodeID
 	running := map[string]int{}
@@ -78,8 +78,8 @@ func (s *Survey) fatalAtRest(v *meta.View, lost []identity.NodeID) []string {
 	return s.fatalZones(groups, noNode)
 }
 
-// RemovalWarning returns the node's entry in LeavingWarnings. If there is no entry, it checks the period before the
-// node's voters are replaced, and warns if the loss of a zone would then stop the cluster.
+// RemovalWarning returns a warning if, without this node, the loss of one zone would stop the cluster. The risk may be permanent, or last
+// only until the node's replicas are rebuilt elsewhere. It returns "" if the removal adds no such risk.
 func (s *Survey) RemovalWarning(id identity.NodeID) string {
 	if warning := s.LeavingWarnings()[id]; warning != "" {
 		return warning

@@ -112,7 +112,7 @@ func (g *raftGroup) survives(zone string, gone identity.NodeID) bool {
 	return len(g.quorums) > 0
 }
 
-// noNode tells survives and fatalZones that no node is removed.
+// noNode is passed in place of a node's id to mean "no node is removed".
 var noNode identity.NodeID
 
 // fatalZones returns the zones whose loss would stop one of the groups, if the given node were also lost.

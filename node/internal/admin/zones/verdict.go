@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// The constant enough is the smallest number of zones or voters that still leaves a majority after one of them is lost.
+	// Three zones or voters are the fewest that still leave a majority after one of them is lost.
 	enough = 3
 	// maxNamed is the maximum number of zones or nodes that are listed in one message.
 	maxNamed = 5

@@ -5,7 +5,7 @@ const (
 	fitDecay = 1 - 1.0/(days*day)
 	// missDecay fades out old errors, so that the typical error depends mostly on the last hour.
 	missDecay = 1 - 1.0/hour
-	// ridge shrinks the weights a little, which keeps them finite when two signals are the same.
+	// ridge is the regularization of ridge regression. It keeps the weights finite when two inputs are identical.
 	ridge = 0.001
 )
 
@@ -14,7 +14,7 @@ const (
 type fit struct {
 	// Products holds, for each pair of signals, the decaying sum of their products. It stores the lower triangle of that matrix, row by row.
 	Products [signalCount * (signalCount + 1) / 2]float32
-	// Targets holds, for each signal, a decaying sum. Each term is the signal times the subsequent change of the series.
+	// Targets is the right-hand side of the normal equations: for each input, a decaying sum of the input times the change that followed.
 	Targets     [signalCount]float32
 	TypicalMiss float32
 }

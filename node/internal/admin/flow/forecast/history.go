@@ -6,7 +6,7 @@ import "math"
 const (
 	hour = 60
 	day  = 24 * hour
-	// span is how many past minutes are needed to compute the signals of the oldest pending forecast.
+	// span is how many recent minutes the model needs: the 70 minutes of input for a forecast that was made ten minutes ago.
 	span = hour + 2*Horizon
 	days = 7
 	kept = days*day + span
@@ -42,8 +42,8 @@ type history struct {
 	Newest Minute
 	Codes  [kept]uint8
 	Exact  [span]float32 // the unrounded values of recent minutes; invalid for a minute that Codes marks as a gap
-	// DayErrors has one decaying sum for each earlier day. Each term is the difference between a value and the value at
-	// the same time on that day. DayCounts holds the total weight of each sum.
+	// DayErrors measures how much the load differs from the load 1 to 7 days earlier, at the same time of day. Each element is a decaying sum
+	// of differences. Dividing it by the same element of DayCounts gives the mean difference.
 	DayErrors, DayCounts [days]float32
 }
 
@@ -74,7 +74,7 @@ func (h *history) value(at Minute) (value float64, ok bool) {
 	return decoded[code], code != gap
 }
 
-// fillGaps copies the values that h lacks from a history with the same newest minute.
+// fillGaps copies the minutes that h lacks from another history. Both histories must end at the same minute.
 func (h *history) fillGaps(other *history) {
 	for at := max(h.Newest-kept+1, 0); at <= h.Newest; at++ {
 		if h.Codes[at%kept] != gap {

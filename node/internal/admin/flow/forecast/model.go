@@ -17,9 +17,9 @@ type Minute int64
 type Line [Horizon]float64
 
 const (
-	// trustDecay fades out old errors, so that about the last three days determine whether the correction is applied.
+	// trustDecay fades out old errors, so that the model's accuracy is judged mostly by the last three days.
 	trustDecay = 1 - 1.0/(3*day)
-	// The correction is applied only if the corrected error is below trustedRatio times the uncorrected error. A smaller gain may be luck.
+	// The model is used only if its error is below trustedRatio times the error of repeating the newest value. A smaller gain may be luck.
 	trustedRatio = 0.98
 )
 
@@ -31,9 +31,9 @@ type Model struct{ s state }
 type state struct {
 	History history
 	Fits    [Horizon]fit
-	// Pending holds the recent corrected forecasts, indexed by the minute in which each forecast was made.
+	// Pending holds the forecasts of the last ten minutes, until the real values are known and the model can learn from its errors.
 	Pending [Horizon][Horizon]float32
-	// Corrected and Uncorrected are decaying sums of absolute errors.
+	// Decaying sums of absolute errors: Corrected for the model's forecasts, and Uncorrected for just repeating the newest value.
 	Corrected, Uncorrected float64
 	// Learned is the number of minutes that the model has observed.
 	Learned int64

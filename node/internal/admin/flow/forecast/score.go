@@ -14,7 +14,7 @@ type Score struct {
 	LastMinute float64
 	// Mean is the ratio for the mean of the ten minutes.
 	Mean float64
-	// AgainstMean is like EachMinute, but its baseline repeats the mean of the last ten minutes.
+	// AgainstMean is the ratio over all ten forecast minutes, against a baseline that repeats the mean of the last ten minutes.
 	AgainstMean float64
 }
 

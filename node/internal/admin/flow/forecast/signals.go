@@ -51,7 +51,7 @@ const signalCount = 8
 func (w *window) signals(at, ahead int) signals {
 	values, usual := w.values[:], w.usual[:]
 	newest, usualLevel := values[at], mean(usual, at, 10)
-	// A day with half the usual load probably has half the usual peak.
+	// Scale the pattern of earlier days to today's level: a day with half the usual load probably has half the usual peak.
 	scale := min((mean(values, at, hour)+minValue)/(mean(usual, at, hour)+minValue), 2)
 	return signals{
 		mean(values, at, 3) - newest,
