@@ -15,8 +15,8 @@ import (
 
 // This file has the calls whose answers depend on the caller.
 
-// DescribeCluster serves the API call with the same name. A key limited to one namespace gets only the data that clients need:
-// the nodes, their features and the leaders. Such a key gets no information about other namespaces or about the machines.
+// DescribeCluster returns the cluster's nodes and partitions. A key limited to one namespace gets only the data that clients need: the
+// nodes, their features and the leaders. Such a key gets no information about other namespaces or about the machines.
 func (c *Calls) DescribeCluster(ctx context.Context, _ *waystationv1.DescribeClusterRequest) (*waystationv1.DescribeClusterResponse, error) {
 	all := c.cluster.Describe(ctx)
 	if all == nil {
@@ -103,7 +103,7 @@ func withoutErrorTexts(r *waystationv1.GetRepositoryResponse) {
 	}
 }
 
-// GetNamespace serves the API call with the same name.
+// GetNamespace returns a namespace's settings, and how much it stores.
 func (s managedService) GetNamespace(ctx context.Context, q *waystationv1.GetNamespaceRequest) (*waystationv1.GetNamespaceResponse, error) {
 	if caller := access.FromContext(ctx); caller.Confined() {
 		if _, err := caller.OwnNamespace(q.GetName()); err != nil {
@@ -113,7 +113,7 @@ func (s managedService) GetNamespace(ctx context.Context, q *waystationv1.GetNam
 	return s.management.GetNamespace(ctx, q)
 }
 
-// ListNamespaces serves the API call with the same name. A key limited to one namespace sees only that namespace.
+// ListNamespaces returns the namespaces, sorted by name. A key limited to one namespace sees only that namespace.
 func (s managedService) ListNamespaces(ctx context.Context, q *waystationv1.ListNamespacesRequest) (*waystationv1.ListNamespacesResponse, error) {
 	if !access.FromContext(ctx).Confined() {
 		return s.management.ListNamespaces(ctx, q)
@@ -125,7 +125,7 @@ func (s managedService) ListNamespaces(ctx context.Context, q *waystationv1.List
 	return &waystationv1.ListNamespacesResponse{Namespaces: []*waystationv1.Namespace{own.GetNamespace()}}, err
 }
 
-// ListAudit serves the API call with the same name.
+// ListAudit returns a page of audit records.
 func (s managedService) ListAudit(ctx context.Context, q *waystationv1.ListAuditRequest) (*waystationv1.ListAuditResponse, error) {
 	if q.GetAll() {
 		if err := access.FromContext(ctx).CheckCluster(); err != nil {
@@ -135,7 +135,7 @@ func (s managedService) ListAudit(ctx context.Context, q *waystationv1.ListAudit
 	return s.management.ListAudit(ctx, q)
 }
 
-// ListGroups serves the API call with the same name. The node first catches up with meta, because clients treat an unlisted group as nonexistent.
+// ListGroups lists the consumer groups. It first catches up with meta, because clients treat an unlisted group as nonexistent.
 func (c *Calls) ListGroups(ctx context.Context, q *waystationv1.ListGroupsRequest) (*waystationv1.ListGroupsResponse, error) {
 	if err := access.FromContext(ctx).CatchUp(ctx); err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func SelectsGroupsPage(q *waystationv1.ListGroupsRequest) bool {
 	return q.GetBy() != "" || q.GetContains() != "" || q.GetLimit() != 0 || q.GetOffset() != 0
 }
 
-// GetGroupHistory serves the API call with the same name.
+// GetGroupHistory returns a group's current counts and rates, its traffic in the last hour, and a forecast.
 func (s managedService) GetGroupHistory(ctx context.Context, q *waystationv1.GetGroupHistoryRequest) (*waystationv1.GetGroupHistoryResponse, error) {
 	if err := checkGroupVisible(ctx, q.GetGroup(), true); err != nil {
 		return nil, err

@@ -33,7 +33,7 @@ func (b *ByteBudget) Used() int64 { return b.used.Load() }
 // Reserve reserves n bytes and reports whether they fit. Any n fits into an empty budget.
 func (b *ByteBudget) Reserve(n int64) bool { return b.Grow(n, 0) }
 
-// Grow reserves n more bytes for a request. The second argument is the request's current reservation. Any n fits if no other request holds bytes.
+// Grow reserves n more bytes for a request that already holds the given number. Any n fits if no other request holds bytes.
 func (b *ByteBudget) Grow(n, own int64) bool {
 	if used := b.used.Add(n); used > b.limit && used != own+n {
 		b.used.Add(-n)

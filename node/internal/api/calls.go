@@ -109,7 +109,7 @@ func (c *Calls) PullEncoded(ctx context.Context, q *waystationv1.PullRequest) (*
 	return &codec.Raw{Bytes: b}, nil
 }
 
-// Settle serves the API call with the same name.
+// Settle records the outcomes that a worker reports for its deliveries.
 func (c *Calls) Settle(ctx context.Context, q *waystationv1.SettleRequest) (*waystationv1.SettleResponse, error) {
 	if len(q.GetSettlements()) > MaxListLen {
 		return nil, refuse.Invalid("settlements", "are too many: at most 10,000 in one request")
@@ -129,7 +129,7 @@ func (c *Calls) Settle(ctx context.Context, q *waystationv1.SettleRequest) (*way
 	return out, nil
 }
 
-// Renew serves the API call with the same name.
+// Renew extends leases to their full duration, counted from now.
 func (c *Calls) Renew(ctx context.Context, q *waystationv1.RenewRequest) (*waystationv1.RenewResponse, error) {
 	if len(q.GetLeases()) > MaxListLen {
 		return nil, refuse.Invalid("leases", "are too many: at most 10,000 in one request")

@@ -11,7 +11,7 @@ import (
 
 // This file has the API calls that Cluster cannot serve alone, because they also need code in Calls.
 
-// OpenProducer serves the API call with the same name.
+// OpenProducer returns the next epoch for a producer's name. Packets from the producer's older epochs are then refused.
 func (c *Calls) OpenProducer(ctx context.Context, q *waystationv1.OpenProducerRequest) (*waystationv1.OpenProducerResponse, error) {
 	if err := c.checkNotDraining(); err != nil {
 		return nil, err
@@ -25,7 +25,7 @@ const (
 	maxVerifyTimeout     = time.Hour
 )
 
-// VerifyCluster serves the API call with the same name.
+// VerifyCluster compares the replicas of each raft group, and makes each replica read back all its payloads.
 func (c *Calls) VerifyCluster(ctx context.Context, q *waystationv1.VerifyClusterRequest) (*waystationv1.VerifyClusterResponse, error) {
 	if q.GetLimitMs() == 0 {
 		return c.cluster.Verify(ctx, defaultVerifyTimeout)

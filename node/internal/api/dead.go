@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// ListDeadLetters serves the API call with the same name.
+// ListDeadLetters returns a group's dead letters, lowest sequence first.
 func (c *Calls) ListDeadLetters(ctx context.Context, q *waystationv1.ListDeadLettersRequest) (*waystationv1.ListDeadLettersResponse, error) {
 	repo, err := c.resolveReadable(ctx, q.GetRepoId())
 	if err != nil {
@@ -35,7 +35,7 @@ func (c *Calls) ListDeadLetters(ctx context.Context, q *waystationv1.ListDeadLet
 	return &waystationv1.ListDeadLettersResponse{Dead: list, Cursor: next}, nil
 }
 
-// RedriveDeadLetters serves the API call with the same name.
+// RedriveDeadLetters queues dead letters for delivery again, in order.
 func (c *Calls) RedriveDeadLetters(ctx context.Context, q *waystationv1.RedriveDeadLettersRequest) (*waystationv1.RedriveDeadLettersResponse, error) {
 	o := deadLetterCommandOf(repository.DeadRedrive, access.Note(ctx, q), c.delivery.LogTimeMs())
 	done, err := c.redriveOrDiscardNamed(ctx, o, q.GetLetters(), q.GetLimit(), q.GetRate())
@@ -46,7 +46,7 @@ func (c *Calls) RedriveDeadLetters(ctx context.Context, q *waystationv1.RedriveD
 	return &waystationv1.RedriveDeadLettersResponse{Redriven: uint64(done.Count), Looked: uint64(done.Examined), Cursor: cursorWithEndTime(done.Next, q.GetUntil(), o.UntilMs)}, nil
 }
 
-// DiscardDeadLetters serves the API call with the same name.
+// DiscardDeadLetters deletes dead letters permanently.
 func (c *Calls) DiscardDeadLetters(ctx context.Context, q *waystationv1.DiscardDeadLettersRequest) (*waystationv1.DiscardDeadLettersResponse, error) {
 	return c.DiscardAtRate(ctx, q, 0)
 }
@@ -86,7 +86,7 @@ func deadLetterCommandOf(action repository.DeadAction, q interface {
 	return o
 }
 
-// redriveOrDiscard handles dead letters in pages of at most deadPageLen. If the request has a rate limit, it handles deadPagesPerSecond pages in each second.
+// A redrive or discard handles at most deadPageLen dead letters at a time. With a rate limit, it handles deadPagesPerSecond pages a second.
 const (
 	deadPageLen        = 1000
 	deadPagesPerSecond = 10

@@ -31,8 +31,8 @@ type deadLetterFilter interface {
 	GetCursor() string
 }
 
-// deadLetterQueryOf strips wire.NewFilterMark from the reason only if the request has the newer filter fields. An older node drops those
-// fields when it forwards a request, but keeps the mark. The request is then refused instead of running without its filter.
+// deadLetterQueryOf converts a filter. Clients prefix the reason with a mark when they use the newer filter fields. If an old node dropped
+// those fields while forwarding, the mark is kept here, so the request is refused instead of running without its filter.
 func deadLetterQueryOf(q deadLetterFilter) query.DeadLetterQuery {
 	reason := q.GetReason()
 	if apijson.HasNewConditions(q) {
@@ -53,7 +53,7 @@ func WithEndTime(cursor string, untilMs int64) string {
 	return cursor + "@" + strconv.FormatInt(untilMs, 10)
 }
 
-// SplitEndTime reverses WithEndTime. For a cursor without an end time, it returns its arguments.
+// SplitEndTime splits "CURSOR@MS" into the cursor and the operation's end time. For a cursor without an end time, it returns its arguments.
 func SplitEndTime(cursor string, untilMs int64) (string, int64) {
 	rest, endTime, _ := strings.Cut(cursor, "@")
 	if ms, err := strconv.ParseInt(endTime, 10, 64); err == nil {
@@ -62,8 +62,8 @@ func SplitEndTime(cursor string, untilMs int64) (string, int64) {
 	return cursor, untilMs
 }
 
-// CountDeadLetters serves the API call with the same name. The end of the counted period is in log time, like the dates
-// of dead letters, so the client's clock does not matter.
+// CountDeadLetters counts a group's dead letters by reason and error. The counted period ends at a time from the cluster's clock, which
+// also dates the dead letters, so the client's clock does not matter.
 func (c *Calls) CountDeadLetters(ctx context.Context, request *waystationv1.CountDeadLettersRequest) (_ *waystationv1.CountDeadLettersResponse, err error) {
 	q, now := deadLetterQueryOf(request), c.delivery.LogTimeMs()
 	if err := q.Check(); err != nil {
@@ -109,8 +109,8 @@ func (c *Calls) clusterID(ctx context.Context) string {
 	return c.cluster.Describe(ctx).GetClusterId()
 }
 
-// redriveOrDiscardNamed is like redriveOrDiscard, but the request may also list individual dead letters. It handles
-// them one after another, so that their new sequences follow the order of the list.
+// redriveOrDiscardNamed redrives or discards the listed dead letters or, if the list is empty, those that match the filter. Listed dead
+// letters are handled one at a time, by ascending sequence, so that redriven packets keep their original order.
 func (c *Calls) redriveOrDiscardNamed(ctx context.Context, o query.DeadLetterCommand, letters []*waystationv1.DeadLetterRef, limit, rate uint32) (done query.DeadLetterProgress, err error) {
 	if len(letters) == 0 {
 		return c.redriveOrDiscard(ctx, o, limit, rate)

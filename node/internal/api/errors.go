@@ -63,7 +63,7 @@ func ErrorOf(err error) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeInternal, Message: err.Error()}
 }
 
-// errorOfCall is like ErrorOf, but also accepts a gRPC status, because a handler may return one.
+// errorOfCall converts a handler's error to a refusal. The error may be a gRPC status that carries the refusal in its details.
 func errorOfCall(err error) *refuse.Refusal {
 	st, ok := status.FromError(err)
 	if !ok {

@@ -33,7 +33,7 @@ func (c *Calls) groupNamed(ctx context.Context, name string) (*waystationv1.Grou
 	return c.knownGroup(ctx, name)
 }
 
-// knownGroup is like groupNamed, but does not catch up with meta.
+// knownGroup looks a group up in this node's own view, which may lack a group that was just created.
 func (c *Calls) knownGroup(ctx context.Context, name string) (*waystationv1.Group, error) {
 	groups, err := c.cluster.Groups(ctx)
 	if err != nil {

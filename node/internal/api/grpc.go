@@ -24,9 +24,8 @@ type GRPC struct {
 	scalerStreams  Shares[string] // counts the open streams of each connection; the key is the client's address and port
 }
 
-// NewGRPC returns the gRPC interface for the given Calls. The second argument limits how many unary requests are read
-// concurrently; 0 means no limit. Requests with and without a packet are counted separately. The server must use the codec
-// of internal/protocol/codec.
+// NewGRPC returns the gRPC interface for the given Calls. The number limits how many unary requests are read concurrently (0: no limit). It
+// applies once to requests that carry a packet, and once to all others. The server must use the codec of internal/protocol/codec.
 func NewGRPC(calls *Calls, arriving int) *GRPC {
 	return &GRPC{calls: calls, publishPermits: NewReadPermits(arriving), otherPermits: NewReadPermits(arriving)}
 }
@@ -81,7 +80,7 @@ func (g *GRPC) unary(call *apispec.Call) grpc.StreamHandler {
 	}
 }
 
-// encoded is like GRPC.unary, but the call returns a response that is already encoded. This avoids decoding the packets.
+// encoded returns the gRPC handler of a unary call whose response is already encoded, so that the packets in it need not be decoded.
 func encoded[Q proto.Message](call func(context.Context, Q) (*codec.Raw, error)) grpc.StreamHandler {
 	return func(_ any, stream grpc.ServerStream) error {
 		var request Q

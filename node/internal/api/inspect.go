@@ -14,7 +14,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// ReadLane serves the API call with the same name.
+// ReadLane returns the states that consecutive packets of a repository have in one group, without their contents.
 func (c *Calls) ReadLane(ctx context.Context, q *waystationv1.ReadLaneRequest) (*waystationv1.ReadLaneResponse, error) {
 	repo, reads, err := c.resolveVisible(ctx, q.GetRepoId())
 	if err != nil {
@@ -37,7 +37,7 @@ func (c *Calls) ReadLane(ctx context.Context, q *waystationv1.ReadLaneRequest) (
 	return out, nil
 }
 
-// SearchPackets serves the API call with the same name.
+// SearchPackets finds a text in one repository's stored packets and dead letters.
 func (c *Calls) SearchPackets(ctx context.Context, q *waystationv1.SearchPacketsRequest) (*waystationv1.SearchPacketsResponse, error) {
 	repo, err := c.resolveReadable(ctx, q.GetRepoId())
 	if err != nil {

@@ -276,7 +276,7 @@ func TestWrongKeysSlowNobodyElseDown(t *testing.T) {
 			testkit.Equal(t, "a valid key", []any{limitedPublish(good.ctx, c), time.Since(begin)}, []any{nil, time.Duration(0)})
 		}
 		running.Wait()
-		// Two queries to the cluster do not count towards the rate: the first runs at once, and the last runs after the flood.
+		// Ten queries a second are allowed for all nodes together. Two do not count: the first runs without a pause, and the last after the flood.
 		if n := f.gate.Questions(); (n-2)*nodes > 10*seconds || n == 0 || delayed.Load() < 500 {
 			t.Errorf("%d questions by one of %d nodes in %d s, and %d delayed refusals", n, nodes, seconds, delayed.Load())
 		}

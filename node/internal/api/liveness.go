@@ -84,8 +84,8 @@ func (v *liveness) onCheck(now time.Time, late, lapsed bool) {
 	}
 }
 
-// onClose records the end of the stream. If a silent worker's connection closes, its process has usually exited. The
-// exception is gRPC, which itself closes the connection of a frozen worker when pings get no answer.
+// onClose updates the worker's state when its stream ends. If a silent worker's connection closes, its process has usually exited. But gRPC
+// (pinged = true) also closes a connection whose pings get no answer, so that worker may only be frozen.
 func (v *liveness) onClose(now time.Time, pinged bool) {
 	switch {
 	case v.state == responsive:

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// WriteOutput serves the API call with the same name. Like Settle, it still works while the node drains.
+// WriteOutput appends to the live output of a leased packet. It still works while the node drains.
 func (c *Calls) WriteOutput(ctx context.Context, q *waystationv1.WriteOutputRequest) (*waystationv1.WriteOutputResponse, error) {
 	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
 		return nil, err
@@ -24,7 +24,7 @@ func (c *Calls) WriteOutput(ctx context.Context, q *waystationv1.WriteOutputRequ
 	})
 }
 
-// ReadOutput serves the API call with the same name. It stops waiting when the node starts to drain.
+// ReadOutput returns a packet's unread live output, or waits for more. It stops waiting when the node starts to drain.
 func (c *Calls) ReadOutput(ctx context.Context, q *waystationv1.ReadOutputRequest) (*waystationv1.ReadOutputResponse, error) {
 	if err := access.FromContext(ctx).CheckRead(q.GetRepoId()); err != nil {
 		return nil, err

@@ -21,8 +21,8 @@ func packetName(q PacketRequest) query.PacketName {
 	return query.PacketName{Seq: repository.Seq(q.GetSequence()), ID: q.GetPacketId(), OrSequence: q.GetOrSequence()}
 }
 
-// UnorderedRepoOf returns the repository that the requested packet would be in if it were unordered. It returns "" if
-// the request cannot refer to an unordered packet, or already names that repository.
+// UnorderedRepoOf returns where the requested packet would be stored if it were unordered: each unordered packet has a repository of its
+// own, named after the given repository and the id. It returns "" if the request has no id, or already uses that derived name.
 func UnorderedRepoOf(q PacketRequest) string {
 	if q.GetSequence() != 0 || q.GetPacketId() == "" || q.GetRepoId() == "" || wire.IsUnorderedRepo(q.GetRepoId()) {
 		return ""
@@ -51,8 +51,8 @@ func FindPacket[T any](q PacketRequest, try func(repo string, name query.PacketN
 	return x, unknown
 }
 
-// findPacket is like FindPacket, but is used only for reading. It can read a packet by sequence even while the unordered packet's partition
-// is unavailable. For a forwarded request it tries only the given repository, because the forwarding node tries the alternatives.
+// findPacket looks up a packet for a read: by id, as an unordered packet's id, then as a sequence. The sequence is tried even if the
+// unordered packet's partition is down. A forwarded request tries only the given repository, because the forwarding node tries the rest.
 func findPacket[T any](c *Calls, q PacketRequest, try func(repo string, name query.PacketName) (T, error)) (T, error) {
 	if _, routed := c.relay.(RoutedRelay); !routed {
 		return try(q.GetRepoId(), packetName(q))
@@ -78,8 +78,8 @@ func isUnknownID(err error) bool {
 	return ok && r.Code == refuse.CodeNotFound && r.Field == "packet_id"
 }
 
-// IsNoUnordered reports whether err means that no unordered packet exists in the repository that UnorderedRepoOf has
-// returned. It also returns true if repo_id was refused, because the derived name is longer and may be invalid.
+// IsNoUnordered reports whether err, from looking up an unordered packet under its derived repository name, means "no such packet". An
+// invalid repo_id counts too: the derived name is longer than the original, and no packet can be stored under an invalid name.
 func IsNoUnordered(err error) bool {
 	r, ok := errors.AsType[*refuse.Refusal](err)
 	return isUnknownID(err) || ok && r.Code == refuse.CodeInvalidArgument && r.Field == "repo_id"

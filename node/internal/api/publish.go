@@ -53,8 +53,8 @@ func publishOutcomeOf(r *actors.PublishResult) PublishOutcome {
 	}}
 }
 
-// PublishPackets offers packets and waits for all their answers. If ctx ends first, the unanswered packets have an unknown outcome. The argument
-// size is the size of the memory that the packets point into. The function release is called once, when that memory is no longer needed.
+// PublishPackets publishes packets and waits for all their answers. If ctx ends first, the unanswered packets have an unknown outcome. The
+// packets point into a buffer of the given size. The function release is called once, when that buffer is no longer needed.
 func (c *Calls) PublishPackets(ctx context.Context, packets []wire.Packet, size int, release func()) ([]PublishOutcome, error) {
 	if err := c.checkNotDraining(); err != nil {
 		release()

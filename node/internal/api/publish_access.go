@@ -131,8 +131,8 @@ func (c *Calls) offerRequest(ctx context.Context, f *actors.Frame, sink actors.S
 	return nil
 }
 
-// offerFrame offers the packets that the caller may publish. It blocks while the caller is above its rate, and
-// refuses the packets that would have to wait for more than maxWait. awaitRate documents the argument keepAlive.
+// offerFrame publishes those packets of a frame that the caller may publish. It blocks while the caller is above its rate limit, and
+// refuses packets that would wait for more than maxWait. While it waits, it regularly calls keepAlive, if that is not nil.
 func (c *Calls) offerFrame(ctx context.Context, caller *access.Caller, f *actors.Frame, sink actors.Sink, maxWait time.Duration, keepAlive func()) {
 	switch {
 	case !checkFrame(caller, f, sink), !c.completeFrame(ctx, f, sink):

@@ -16,8 +16,7 @@ import (
 type Levels interface {
 	// EnableUnordered returns once the cluster's feature level supports unordered packets.
 	EnableUnordered(ctx context.Context) error
-	// CheckNextSupport fails while a node runs a version that would ignore a settlement's next packets.
-	// It does not block.
+	// CheckNextSupport fails while a node runs a version that would ignore the follow-up packets in a settlement. It does not block.
 	CheckNextSupport() error
 }
 
@@ -33,7 +32,7 @@ func (c *Calls) completeFrame(ctx context.Context, f *actors.Frame, sink actors.
 	return true
 }
 
-// needsCompletion reports whether completeFrame must change p. It is false if p is malformed or has no repository, because the relay refuses such packets.
+// needsCompletion reports whether p needs a derived id or repository name, or a reset depth. It is false for a malformed packet.
 func needsCompletion(p *wire.Packet) bool {
 	return (p.Unordered || p.IDByContent || p.Depth != 0) && p.Bad == nil && len(p.Repo) > 0
 }
@@ -71,8 +70,8 @@ func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actor
 	})
 }
 
-// nameUnordered sets an unordered packet's id and its derived repository name. A mirrored or imported packet may already
-// have a derived name. That name is kept, because an import assigns ids that are unique only within that repository.
+// nameUnordered gives an unordered packet an id, if it has none, and a repository of its own, whose name includes that id. A mirrored or
+// imported packet that already has such a name keeps it, because the ids that an import assigns could make two names collide.
 func (c *Calls) nameUnordered(p *wire.Packet) error {
 	base, err := reponame.Canonical(string(wire.BaseRepo(p.Repo)))
 	switch most := c.limits.RepoID - wire.UnorderedSuffixLen; {
@@ -92,7 +91,7 @@ func (c *Calls) nameUnordered(p *wire.Packet) error {
 	return nil
 }
 
-// checkCompleted refuses a packet that an older entry node has forwarded without understanding its fields.
+// checkCompleted refuses a forwarded packet whose id or repository name is not filled in, because the forwarding node is too old to do that.
 func checkCompleted(p *wire.Packet) *refuse.Refusal {
 	if p.Depth == 0 && len(p.ID) > 0 && (!p.Unordered || wire.IsUnorderedRepo(p.Repo)) {
 		return nil

@@ -35,7 +35,7 @@ type FrameCall struct {
 // Buffers returns the buffer pool that is used for protobuf request and response bodies.
 func (c *Calls) Buffers() *codec.Pool { return c.buffers }
 
-// OfferFrame publishes a frame in the same way as PublishStream. It takes ownership of the body, which must come from the
+// OfferFrame publishes an encoded batch of packets that arrived as one request. It takes ownership of the body, which must come from the
 // pool that Buffers returns. It blocks while the caller exceeds its rate limit, but does not wait for the results.
 func (c *Calls) OfferFrame(ctx context.Context, body *[]byte) (*FrameCall, error) {
 	if err := c.checkNotDraining(); err != nil {

@@ -110,7 +110,7 @@ func (p *publishStream) sendRoutes() (changed <-chan struct{}, err error) {
 	return changed, p.stream.SendMsg(&codec.Raw{Bytes: message})
 }
 
-// routes returns the result of RoutedRelay.Routes, adjusted for a namespace. It returns nil if the relay is not a RoutedRelay.
+// routes returns the encoded table that tells a client which node leads each partition, or nil if this port does not route.
 func (c *Calls) routes(ns namespace.ID) (message []byte, changed <-chan struct{}, err error) {
 	r, ok := c.relay.(RoutedRelay)
 	if !ok {
@@ -168,8 +168,8 @@ func (p *publishStream) readLoop() error {
 	}
 }
 
-// unpack decompresses the packed packets of a frame. The node unpacks at most one large frame per CPU core at a time,
-// because the intake budget counts the expanded bytes only afterwards. Smaller frames do not wait for this limit.
+// unpack decompresses a frame's compressed packets. The node decompresses at most one large frame per CPU core at a time, because the
+// expanded bytes count against the memory limit only afterwards. Smaller frames do not wait.
 func (p *publishStream) unpack(f *codec.PublishFrame) {
 	size := wire.StatedSize(f.Packets)
 	if size > largeFrameBytes {

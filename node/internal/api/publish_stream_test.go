@@ -318,7 +318,7 @@ func TestAnswersAfterTheStream(t *testing.T) {
 	}
 }
 
-// routedRelay is an apitest.Relay with routes.
+// routedRelay is a fake backend that also tells clients which node leads each partition.
 type routedRelay struct {
 	*apitest.Relay
 	mu      sync.Mutex

@@ -81,9 +81,9 @@ func (c *Calls) lookupIn(ctx context.Context, spelling string, name query.Packet
 }
 
 const (
-	// leaderWait is how long awaitPacket waits at one leader before it looks up the leader again.
+	// A read that waits for a new packet asks the leader for at most leaderWait at a time, because the leader may change.
 	leaderWait = 2 * time.Second
-	// minLeaderWait prevents a busy loop in awaitPacket if the leader runs an older version, which returns without waiting.
+	// minLeaderWait is the minimum time between two such requests. A leader with an older version answers at once, which would cause a busy loop.
 	minLeaderWait = 50 * time.Millisecond
 )
 
@@ -152,7 +152,7 @@ func (c *Calls) resolveReadable(ctx context.Context, repo string) (string, error
 	return c.resolve(ctx, repo)
 }
 
-// callLeaderOf calls RoutedRelay.CallLeaderOf. If the relay is not a RoutedRelay, it reports every repository as local.
+// callLeaderOf forwards a request to the leader of the repository's partition. If this node must serve it, local is true and nothing is sent.
 func (c *Calls) callLeaderOf(ctx context.Context, repo, method string, request proto.Message, response any) (local bool, err error) {
 	if r, ok := c.relay.(RoutedRelay); ok {
 		return r.CallLeaderOf(ctx, repo, method, request, response)
@@ -160,8 +160,8 @@ func (c *Calls) callLeaderOf(ctx context.Context, repo, method string, request p
 	return true, nil
 }
 
-// readAtLeader is like callLeaderOf, but leaves the response encoded, so that packets keep their original bytes. It
-// validates the response by decoding it into the last argument.
+// readAtLeader forwards a read to the leader of the repository's partition, unless this node must serve it. The response stays encoded, so
+// that packets keep their original bytes. It is decoded into check only to validate it.
 func (c *Calls) readAtLeader(ctx context.Context, repo, method string, request, check proto.Message) (raw *codec.Raw, local bool, err error) {
 	raw = &codec.Raw{}
 	if local, err = c.callLeaderOf(ctx, repo, method, request, raw); local || err != nil {
@@ -180,7 +180,7 @@ func appendStored(b []byte, p *query.StoredPacket) []byte {
 	})
 }
 
-// GetRepository serves the API call with the same name.
+// GetRepository returns a repository's newest sequence, its backlog and each group's progress.
 func (c *Calls) GetRepository(ctx context.Context, q *waystationv1.GetRepositoryRequest) (*waystationv1.GetRepositoryResponse, error) {
 	repo, reads, err := c.resolveVisible(ctx, q.GetRepoId())
 	if err != nil {
@@ -202,13 +202,13 @@ func (c *Calls) GetRepository(ctx context.Context, q *waystationv1.GetRepository
 	return out, nil
 }
 
-// ResolveRepository serves the API call with the same name.
+// ResolveRepository returns the name under which a repository is stored, given any spelling of that name.
 func (c *Calls) ResolveRepository(ctx context.Context, q *waystationv1.ResolveRepositoryRequest) (*waystationv1.ResolveRepositoryResponse, error) {
 	name, err := c.resolve(ctx, q.GetRepoId())
 	return &waystationv1.ResolveRepositoryResponse{RepoId: name}, err
 }
 
-// resolve calls Resolver.Resolve. If the relay is not a Resolver, it returns the name unchanged.
+// resolve returns the name under which a repository is stored. If this port does not resolve names, it returns the name unchanged.
 func (c *Calls) resolve(ctx context.Context, repo string) (string, error) {
 	if r, ok := c.relay.(Resolver); ok {
 		return r.Resolve(ctx, repo)
@@ -216,7 +216,7 @@ func (c *Calls) resolve(ctx context.Context, repo string) (string, error) {
 	return repo, nil
 }
 
-// UnparkRepository serves the API call with the same name.
+// UnparkRepository restarts a repository that was stopped because its actor kept failing.
 func (c *Calls) UnparkRepository(ctx context.Context, q *waystationv1.UnparkRepositoryRequest) (*waystationv1.UnparkRepositoryResponse, error) {
 	repo, err := c.resolve(ctx, q.GetRepoId())
 	if err != nil {

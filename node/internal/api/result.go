@@ -34,7 +34,7 @@ const (
 	minResendDelay = 10 * time.Millisecond
 )
 
-// GetResult serves the API call with the same name.
+// GetResult returns a packet's state in a group, and the worker's result if it is still stored.
 func (c *Calls) GetResult(ctx context.Context, q *waystationv1.GetResultRequest) (*waystationv1.GetResultResponse, error) {
 	if err := access.FromContext(ctx).CheckRead(q.GetRepoId()); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (c *Calls) untilDrain(ctx context.Context) (waitCtx context.Context, done f
 	return waitCtx, func() { stop(); cancel(nil) }
 }
 
-// Call serves the API call with the same name.
+// Call publishes one packet, and waits for the result from a worker of a group.
 func (c *Calls) Call(ctx context.Context, q *waystationv1.CallRequest) (*waystationv1.CallResponse, error) {
 	if q.GetPacket() == nil {
 		return nil, refuse.Invalid("packet", "is missing")

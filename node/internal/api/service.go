@@ -11,10 +11,10 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// Each call is served by the method with the same name. These types collect the methods by embedding. Methods of Calls
-// and managedService take precedence, because the other methods are embedded one level deeper.
+// Each API call is served by the method with the same name. These types collect the methods by embedding. If two parts have the same
+// method, the one of Calls wins, because the other parts are embedded one level deeper.
 type (
-	// service serves the calls that are also available on the peer port.
+	// service serves the calls that other nodes may forward to this node.
 	service struct {
 		*Calls
 		clusterCalls
@@ -23,7 +23,7 @@ type (
 		Cluster
 		Unimplemented
 	}
-	// managedService serves all calls.
+	// managedService serves all calls, including the management calls.
 	managedService struct {
 		*Calls
 		managementCalls
@@ -31,7 +31,7 @@ type (
 	managementCalls struct{ waystationv1.WaystationServer }
 )
 
-// Unimplemented supplies the methods of waystationv1.WaystationServer that no other embedded part of a struct has.
+// Unimplemented answers every API call with "unimplemented". Its extra level of embedding lets a struct's other embedded parts override it.
 type Unimplemented struct {
 	waystationv1.UnimplementedWaystationServer
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// admitSettlements checks the settlements that publish next packets. It returns the admitted settlements in order. For each refused
-// settlement, it returns a reply that contains the settlement's index in the input. It may wait briefly for the caller's rate limit.
+// admitSettlements checks the permissions and rate limit for settlements that publish follow-up packets, and may wait briefly for the rate.
+// It returns the admitted settlements in order, and for each refused settlement a reply with its index in the input.
 func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement) (admitted []delivery.Settlement, refused []delivery.SettleReply) {
 	first := 0
 	for first < len(list) && len(list[first].Next) == 0 {
@@ -33,7 +33,7 @@ func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement
 	return admitted, refused
 }
 
-// admitNext applies the permission checks and rate limits of publishing to a settlement's next packets.
+// admitNext applies the permission checks and rate limits of publishing to the follow-up packets in a settlement.
 func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline time.Time) error {
 	if len(x.Next) == 0 {
 		return nil
@@ -57,7 +57,7 @@ func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline 
 	return c.awaitRate(ctx, caller, len(x.Next), bytes, bytes, time.Until(deadline), nil)
 }
 
-// settleAdmitted passes the admitted settlements to Delivery.Settle, and refuses the other settlements.
+// settleAdmitted applies the settlements that the caller may make, and refuses the others. The replies are in the order of the list.
 func (c *Calls) settleAdmitted(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
 	admitted, refused := c.admitSettlements(ctx, list)
 	replies, err := c.delivery.Settle(ctx, group, admitted)

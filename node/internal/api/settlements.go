@@ -18,7 +18,7 @@ func settlementsOf(list []*waystationv1.Settlement) []delivery.Settlement {
 	return out
 }
 
-// SettlementOf converts a settlement from protobuf. It does not copy the result's bytes or the next packets.
+// SettlementOf converts a settlement from protobuf. It does not copy the result's bytes or the follow-up packets.
 func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 	x := delivery.Settlement{
 		Repo: s.GetRepoId(), Seq: repository.Seq(s.GetSequence()), Token: repository.Token(s.GetLeaseToken()),

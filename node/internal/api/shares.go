@@ -2,8 +2,8 @@ package api
 
 import "sync"
 
-// TeamShare limits each owner to a quarter (1/TeamShare) of a node's buffers. An owner is either a namespace that has limits, or the
-// address of a client that has no key. Without this cap, one owner's slow requests could fill the buffers without exceeding any limit.
+// One tenant may use at most 1/TeamShare of a node's buffers. A tenant is a namespace that has limits, or the address of a client without a
+// key. Without this cap, one tenant's slow requests could fill the buffers without exceeding any of its limits.
 const TeamShare = 4
 
 // Shares tracks how much of one resource each owner holds. The zero value is ready for use.

@@ -26,7 +26,7 @@ import (
 //     Only one waiting message is decoded, because a decoded message can be a hundred times as large as its body.
 
 const (
-	// splitKeepAlive is how often a split stream sends an empty response. Clients expect a response at least every 5 s.
+	// splitKeepAlive is how often a worker's HTTP stream sends an empty response. Clients expect a response at least every 5 s.
 	splitKeepAlive = 3 * time.Second
 	// maxSendWait limits how long a message waits for its stream, because a waiting message holds memory that all requests
 	// share. It is shorter than the timeout of a forwarded call.
@@ -41,18 +41,18 @@ var ErrStreamEnded = &refuse.Refusal{
 	Message: "has ended, or was opened with another key or namespace: open a new stream with the same worker, and resend the unanswered settlements",
 }
 
-// ResponseSender sends the responses of a split stream. One goroutine calls it.
+// ResponseSender sends the responses of a worker's HTTP stream. One goroutine calls it.
 type ResponseSender interface {
-	// Begin sends the stream's id. It also sends the pulse interval if that is not 0. After Begin, the HTTP status can no longer report an error.
+	// Begin sends the stream's id and, unless it is 0, how often the worker must signal that it is alive. The HTTP status is then fixed.
 	Begin(id string, pulseInterval time.Duration) error
 	// Send sends a *codec.Raw or a proto.Message. It blocks while the worker does not read.
 	Send(message any) error
 }
 
-// StreamForwarder passes a message to the split stream on another node.
+// StreamForwarder passes a worker's message to the node that has the worker's HTTP stream.
 type StreamForwarder func(ctx context.Context, node string, q *peerv1.SendToStreamRequest) error
 
-// Streams lists the open split streams of a node. It is safe for concurrent use.
+// Streams lists the workers' open HTTP streams on a node. It is safe for concurrent use.
 type Streams struct {
 	node    string
 	forward StreamForwarder
@@ -69,10 +69,10 @@ func NewStreams(node string, forward StreamForwarder) *Streams {
 // SetStreams sets the stream list, so that the client port and the peer port can share one list. It must be called before the first API call.
 func (c *Calls) SetStreams(s *Streams) { c.streams = s }
 
-// Streams returns the list of the split streams.
+// Streams returns the list of the workers' open HTTP streams.
 func (c *Calls) Streams() *Streams { return c.streams }
 
-// ServeWork serves a split stream until it ends. The field Open must be set in the first request. It returns nil if the stream ends normally.
+// ServeWork serves a worker's HTTP stream until it ends. The first request must have the field Open. It returns nil after a normal end.
 func (c *Calls) ServeWork(ctx context.Context, first *waystationv1.WorkRequest, out ResponseSender) error {
 	var reader sync.WaitGroup
 	defer reader.Wait()
@@ -125,7 +125,7 @@ func (t *Streams) Send(ctx context.Context, q *peerv1.SendToStreamRequest) error
 	return t.SendLocal(ctx, q)
 }
 
-// SendLocal is like Send for a stream on this node. It does not keep q. A message that is refused leaves the stream open.
+// SendLocal passes a worker's message to its stream on this node. It does not keep q. A refused message leaves the stream open.
 func (t *Streams) SendLocal(ctx context.Context, q *peerv1.SendToStreamRequest) error {
 	t.mu.Lock()
 	s := t.open[q.GetStream()]
@@ -163,7 +163,7 @@ func sendWhileReading[T any](ctx context.Context, s *splitStream, to chan<- T, v
 	}
 }
 
-// streamOwner is the only caller that may write to a split stream.
+// streamOwner identifies the caller that opened a stream. Only the same key, in the same namespace, may send messages to the stream.
 type streamOwner struct {
 	key       access.KeyID
 	namespace namespace.ID

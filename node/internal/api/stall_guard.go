@@ -137,13 +137,13 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 	return dst
 }
 
-// localExpiry converts a lease's expiry, which may come from another node's clock, to local time. If in doubt, it returns an earlier time.
+// localExpiry converts a lease's expiry to local time. Another node's clock may have set it, so it is capped at one lease length from now.
 func localExpiry(expiresMs int64, length time.Duration, now time.Time) time.Time {
 	return now.Add(min(max(time.UnixMilli(expiresMs).Sub(now), 0), length))
 }
 
-// Settle implements Session. The reply to a settlement shows whether the lease is finished, because a lease's settlements
-// take effect in order. Every outcome except "done" ends a lease early.
+// Settle passes settlements on, and stops renewing the leases that they finish. A lease is finished once its last packet is settled,
+// because a lease's settlements take effect in order. Every outcome except "done" ends a lease early.
 func (g *stallGuard) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	type request struct {
 		token repository.Token
@@ -229,8 +229,8 @@ func (g *stallGuard) check() {
 		g.paused = true
 		g.Session.SetCredit(1) // this stops deliveries, because the worker's packets use up the credit even after their leases expire
 	}
-	// Credit cannot be 0, so an idle worker would still get one packet unless its session is drained. The session of a variant's worker
-	// is not drained, because the expiry of that packet's lease is needed to move the variant's repositories to the stable workers.
+	// Drain the session of an idle, unresponsive worker. Its credit cannot be set to 0, so it would still get a packet. A variant's worker
+	// (such as a canary) must get that packet: only the lease's expiry moves the variant's repositories to the stable workers.
 	if state == unresponsive && !g.withdrawn && !g.pinged && !g.inVariant && g.worker.limit > 0 && g.Held() == 0 {
 		g.withdrawn = true
 		g.Drain()
@@ -273,7 +273,7 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 	return due, w.state
 }
 
-// Close implements Session. The leases then expire, unless the worker opens another stream.
+// Close ends the session and the renewals. The leases then expire, unless the worker opens another stream.
 func (g *stallGuard) Close() {
 	g.creditMu.Lock() // waits until a running check has finished
 	g.mu.Lock()

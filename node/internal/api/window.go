@@ -33,7 +33,7 @@ func NewWindow(ctx context.Context, limit int) *Window {
 	return &Window{ctx: ctx, limit: limit, Wake: make(chan struct{}, 1), roomFreed: make(chan struct{}, 1)}
 }
 
-// newWindow is like NewWindow, but the stream's unsent answers also count against the node-wide limit.
+// newWindow returns a Window whose unsent answers also count against the limit for the whole node.
 func (c *Calls) newWindow(ctx context.Context, limit int) *Window {
 	w := NewWindow(ctx, limit)
 	w.unread = &c.unread

@@ -36,7 +36,7 @@ var errOpenTwice = refuse.Invalid("open", "is given twice: send it only in the f
 
 var errWithdrawn = Unavailable("the worker had stopped answering, so this stream gets no more packets: open a new one", 10*time.Millisecond)
 
-// workTransport carries the messages of a Work call, over gRPC or as a split stream.
+// workTransport carries the messages between a worker and the node, over gRPC or HTTP.
 type workTransport interface {
 	Context() context.Context
 	// SendMsg sends a *codec.Raw or a proto.Message.
@@ -80,7 +80,7 @@ func newWorkStream(c *Calls, stream workTransport) *workStream {
 
 func (w *workStream) namespace() namespace.Ref { return namespace.FromContext(w.stream.Context()) }
 
-// run serves the stream, beginning with its first request. wg tracks the goroutine of readLoop. If the callback is not nil, it runs before the first response.
+// run serves the stream, beginning with its first request. wg tracks the reading goroutine. opened may be nil; it runs before any response.
 func (w *workStream) run(first *waystationv1.WorkRequest, wg *sync.WaitGroup, opened func() error) error {
 	if err := w.open(first); err != nil {
 		return err

@@ -271,7 +271,7 @@ func (b *scriptBackend) Result(ctx context.Context, q query.ResultQuery) (*wayst
 	return x, err
 }
 
-// ReadOutput always returns the packet's outcome, so that an output stream ends.
+// ReadOutput always includes the packet's outcome, because a stream of live output would otherwise never end.
 func (b *scriptBackend) ReadOutput(ctx context.Context, q query.OutputQuery) (*waystationv1.ReadOutputResponse, error) {
 	x, err := filled[*waystationv1.ReadOutputResponse](ctx, b, "ReadOutput", q)
 	if x != nil && x.Outcome == nil {

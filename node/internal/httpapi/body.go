@@ -50,7 +50,7 @@ func (h *Handler) readBody(w http.ResponseWriter, r *http.Request, limit int64, 
 	return body, release, nil
 }
 
-// readReserved is like readBody, but the caller has already reserved the memory. The buffer must be nil, or an empty slice that receives the body.
+// readReserved reads a request body for which the caller has already reserved memory. The buffer must be nil or empty.
 func (h *Handler) readReserved(w http.ResponseWriter, r *http.Request, buffer []byte, limit int64, field string) ([]byte, error) {
 	body, err := h.readWithDeadlines(w, r, buffer, limit)
 	if int64(len(body)) > limit {
@@ -132,9 +132,9 @@ func requestTimeout(message string) error {
 	return &refuse.Refusal{Code: refuse.CodeUnavailable, Message: message, HTTP: http.StatusRequestTimeout}
 }
 
-// readWithDeadlines reads the body under the limits above. After reading the whole body, it clears the deadline,
-// because net/http would treat its expiry during the call as a disconnect. After a failure the deadline stays,
-// because net/http reads the rest of the body. The slice must be nil, or an empty buffer that receives the body.
+// readWithDeadlines reads the body, and fails if the client pauses too long or sends too slowly. On success it clears the read deadline,
+// because net/http would treat a later expiry as a disconnect. On failure the deadline stays, so that it also limits net/http's reading of
+// the remaining body. The slice must be nil, or an empty buffer that receives the body.
 func (h *Handler) readWithDeadlines(w http.ResponseWriter, r *http.Request, body []byte, limit int64) ([]byte, error) {
 	control := http.NewResponseController(w)
 	if r.Body == nil || r.ContentLength == 0 {

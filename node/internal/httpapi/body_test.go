@@ -81,8 +81,8 @@ func TestRefusedBodiesAreReadToTheirEnd(t *testing.T) {
 	}
 }
 
-// If a client stops in the middle of a body, nothing is published and its memory is released. Until then, other bodies
-// get only the rest of the budget.
+// A client announces 900 bytes of a budget of 1000, and stalls. Meanwhile only small bodies fit. When the client disconnects, nothing is
+// published and its memory is released.
 func TestBodiesAreBounded(t *testing.T) {
 	f, counted := newFixture(), ""
 	f.calls.CountOverloads(func(reason, _ string, _ int) { counted += reason })

@@ -39,7 +39,7 @@ func (h *Handler) writeResponse(w http.ResponseWriter, request, response proto.M
 	h.writeMessage(w, status, apijson.Options{Request: request}, response)
 }
 
-// isUnfinished reports whether the operation is still in progress. It is used for the routes that set HttpRoute.accepted.
+// isUnfinished reports whether a response describes an operation that is still in progress. Some routes then answer with status 202.
 func isUnfinished(response proto.Message) bool {
 	switch x := response.(type) {
 	case *waystationv1.ErasePacketResponse:
@@ -97,8 +97,8 @@ func (h *Handler) erase(w http.ResponseWriter, r *http.Request, p requestParams)
 	return h.serveCall(w, r, p)
 }
 
-// cancel responds with 409 if the packet was no longer waiting, because some scripts check only the status. An erase
-// uses the same path, because an extra path segment could be part of a repository's name.
+// cancel responds with 409 if the packet was no longer waiting, because some scripts check only the status. An erase shares this path
+// (?erase=true): a path ending in /erase would be ambiguous, because repository names contain slashes.
 func (h *Handler) cancel(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	if _, err := parseBool("erase", p.query.Get("erase")); err != nil && p.query.Has("erase") {
 		return err

@@ -65,9 +65,8 @@ func (h *Handler) sessionToken(r *http.Request) string {
 	return cookie.Value
 }
 
-// identifySession identifies a caller by its session cookie. An invalid cookie must be deleted, because it would lock the
-// user out even if the cluster requires no keys. The route GetConsoleSession deletes the cookie, because every page calls
-// that route first.
+// identifySession authenticates a browser by its session cookie. An invalid cookie would lock the user out even if the cluster requires no
+// keys, so it is deleted. Only the route GetConsoleSession does that, because every console page calls that route first.
 func (h *Handler) identifySession(w http.ResponseWriter, r *http.Request, caller *access.Caller, route *apispec.Route, token string) error {
 	if err := h.origins.checkSame(r); err != nil {
 		return err
@@ -101,7 +100,7 @@ func (h *Handler) signOut(w http.ResponseWriter, r *http.Request, _ requestParam
 	return nil
 }
 
-// setCookie sets the session cookie without a path. The browser then uses the requested URL's folder, which is /v1 preceded by any prefix of a proxy.
+// setCookie sets the session cookie without a path, so that the browser limits it to the request's folder: /v1, after any prefix of a proxy.
 func (h *Handler) setCookie(w http.ResponseWriter, r *http.Request, token string, maxAgeSeconds int) {
 	http.SetCookie(w, &http.Cookie{
 		Name: h.cfg.Gate.SessionCookie(), Value: token, MaxAge: maxAgeSeconds, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: browserUsesTLS(r),

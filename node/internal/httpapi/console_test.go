@@ -141,7 +141,8 @@ func TestChangedCookieIsRefused(t *testing.T) {
 	})
 }
 
-// A key's hash must not be enough to sign in, because backups contain the hash. The test also pins the token's format, which rolling updates need.
+// The test forges tokens from a key's hash, which backups contain. Only a token with the real key may work. This also pins the token's
+// format, which must stay the same across a rolling update.
 func TestHashAloneMakesNoSession(t *testing.T) {
 	withConsole(t, func(t *testing.T, f *consoleFixture) {
 		c, hash := f.signIn(), apikey.HashOf(f.key)

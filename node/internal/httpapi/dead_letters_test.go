@@ -16,7 +16,7 @@ func TestOneDeadLetterIsOneOrder(t *testing.T) {
 	}
 }
 
-// A script's unset variable, or Python's None, must not widen a request to more dead letters.
+// A filter field is empty or null, as from a script's unset variable. The request must be refused, not applied to all dead letters.
 func TestEmptyFilterIsNotEverything(t *testing.T) {
 	f := newFixture()
 	for body, field := range map[string]string{

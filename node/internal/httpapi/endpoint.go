@@ -46,7 +46,7 @@ func newEndpoint(route *apispec.Route, rule *access.Rule, handle httpHandler) en
 	return e
 }
 
-// selectVariant returns the endpoint's variant if the request selects it. Otherwise it returns e.
+// selectVariant chooses between two routes with the same method and path. A URL parameter, such as erase=true, selects the second route.
 func (e *endpoint) selectVariant(r *http.Request) *endpoint {
 	if e.variant != nil && slices.ContainsFunc(e.variant.route.Parameters, func(p apispec.Parameter) bool {
 		return p.Value != "" && r.URL.Query().Get(p.Name) == p.Value

@@ -99,7 +99,6 @@ func (f *frameWriter) writeChunk(b []byte) error {
 	return err
 }
 
-// join returns the whole payload in a buffer from f.buffers.
 func (f *frameWriter) join(payload *codec.Raw) *[]byte {
 	size := len(payload.Bytes)
 	for _, part := range payload.Parts {

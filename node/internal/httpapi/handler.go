@@ -47,7 +47,7 @@ type Config struct {
 	Console console.Files
 	// Cluster and Node are the names that the console shows.
 	Cluster, Node string
-	// Advertise and TrustedOrigins are the node's settings. Together with Listen, they determine which web pages may make changes without a key.
+	// Advertise is the node's public address. Web pages on its host, on Listen's host or in TrustedOrigins may make changes without a key.
 	Advertise      string
 	TrustedOrigins []string
 }
@@ -207,7 +207,7 @@ func (h *Handler) writeMessage(w http.ResponseWriter, status int, options apijso
 	h.writeBody(w, status, append(body, '\n'))
 }
 
-// writeJSON is like writeMessage, but is used for the few responses that are not protobuf messages.
+// writeJSON writes a JSON object of strings. It is for the few responses that are not protobuf messages.
 func (h *Handler) writeJSON(w http.ResponseWriter, status int, v map[string]string) {
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)

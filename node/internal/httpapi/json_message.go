@@ -20,11 +20,11 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxListedValues limits the length of a list in an administrative request. It exceeds a filter's limit by one, so that a
-// list that is too long gets the more helpful error from the settings check.
+// maxListedValues limits the length of a list in an administrative request. It is one above the limit for a group's patterns, so that a
+// list with one pattern too many reaches the check of the settings, whose error is more helpful.
 const maxListedValues = repository.MaxPatterns + 1
 
-// createParts creates the nested messages that must always exist in m. These are the inlined messages, and those that always appear in the JSON.
+// createParts creates the nested messages that the JSON always has: those whose fields are flattened into the parent, and those marked ALWAYS.
 func createParts(m protoreflect.Message, keys []*apijson.Key) {
 	for _, k := range keys {
 		if owner := ownerOf(m, k); k.Keys != nil && k.Options.GetShown() == waystationv1.JsonField_ALWAYS {
@@ -33,7 +33,7 @@ func createParts(m protoreflect.Message, keys []*apijson.Key) {
 	}
 }
 
-// ownerOf returns the message within m that declares k.
+// ownerOf returns the message that has the JSON key's field: m itself, or a nested message that the JSON flattens into m.
 func ownerOf(m protoreflect.Message, k *apijson.Key) protoreflect.Message {
 	for _, f := range k.Via {
 		m = m.Mutable(f).Message()

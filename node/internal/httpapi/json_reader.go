@@ -91,7 +91,7 @@ func (r *jsonReader) failWith(err error) {
 	}
 }
 
-// failAt is like the method fail, but reports the error for the given key of the object that was just read.
+// failAt records an error for the given key of the object that was just read.
 func (r *jsonReader) failAt(key, message string) {
 	r.push(key)
 	r.fail("%s", message)

@@ -187,7 +187,6 @@ func (r *jsonReader) deadLetterSelection(req *waystationv1.RedriveDeadLettersReq
 	}
 }
 
-// condition reads a filter text. It refuses an empty text, which is probably a script's unset variable.
 func (r *jsonReader) condition() string {
 	text := r.text()
 	if text == "" {

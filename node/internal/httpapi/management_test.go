@@ -16,7 +16,7 @@ type deliveryCalls interface {
 	WriteOutput(context.Context, *waystationv1.WriteOutputRequest) (*waystationv1.WriteOutputResponse, error)
 }
 
-// management wraps b in a server that hides b's implementation of api.Delivery.
+// management returns b as an API server. b's methods Pull, Settle and so on have other signatures, so an embedded interface hides them.
 func (b *scriptBackend) management() waystationv1.WaystationServer {
 	type deeper struct{ *scriptBackend }
 	return struct {

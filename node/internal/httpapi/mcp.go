@@ -37,8 +37,8 @@ import (
 
 const (
 	mcpPath = "/mcp"
-	// maxMCPBytes limits the size of a request body. The limit is far more than a model writes in one call. The SDK decodes a body several
-	// times, so each body counts mcpCopies times against the memory budget. maxMCPTokens limits the number of JSON tokens in a body.
+	// maxMCPBytes limits a request body, and is far more than a model writes in one call. The MCP SDK decodes a body several times, so
+	// mcpCopies times its size is reserved in the memory budget. maxMCPTokens limits the number of JSON tokens in a body.
 	maxMCPBytes  = 1 << 20
 	mcpCopies    = 8
 	maxMCPTokens = 4096
@@ -84,8 +84,8 @@ func (h *Handler) serveMCP(w http.ResponseWriter, r *http.Request, p requestPara
 	return nil
 }
 
-// readMCP is like readBody, but reserves the memory that the SDK needs to decode the body. Small bodies reserve nothing.
-// Otherwise waiting tool calls would always hold part of the budget, and a body that needs the whole budget would never be read.
+// readMCP reads a request body, and reserves the memory that the MCP SDK needs to decode it. Small bodies reserve nothing. Otherwise
+// waiting tool calls would always hold part of the budget, and a body that needs the whole budget would never be read.
 func (h *Handler) readMCP(w http.ResponseWriter, r *http.Request) (body []byte, release func(), err error) {
 	if body, release, err = h.readBody(w, r, maxMCPBytes, "body"); err != nil {
 		return nil, nil, err
@@ -117,7 +117,7 @@ func checkMCP(body []byte) error {
 	return nil
 }
 
-// httpContextKey is the key of a value in a tool's context. The value is a second context, which ends when the client disconnects or cancels the call.
+// httpContextKey stores the HTTP request's context inside a tool's context, so that the tool can end when the client disconnects or cancels.
 type httpContextKey struct{}
 
 // toolContext returns a context that holds the request's credentials and connection, in the form that api.Local needs.
@@ -129,9 +129,9 @@ func toolContext(r *http.Request, namespaces []string) context.Context {
 	})
 }
 
-// superviseMCP cancels a tool's context when the client disconnects, and recovers from the tool's panics. net/http
-// cannot do this, because the SDK runs tools in its own goroutines. The SDK cancels only for clients of protocol
-// 2026-07-28. With an older client, an abandoned wait would lease work that nobody receives.
+// superviseMCP cancels a tool when the client disconnects, and recovers from the tool's panics. net/http cannot do this, because the MCP
+// SDK runs tools in its own goroutines. The SDK itself cancels only for clients of protocol 2026-07-28. For an older client that has gone,
+// a waiting tool would otherwise lease a packet that nobody receives.
 func (h *Handler) superviseMCP(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, request mcp.Request) (_ mcp.Result, err error) {
 		defer func() {
@@ -157,7 +157,7 @@ type toolCalls struct {
 	h *Handler
 }
 
-// errToolDraining is not a gRPC status, so a tool reports it at once. A tool that retried would delay the node's shutdown.
+// errToolDraining is a plain error, because tools retry gRPC statuses, and such retries would delay the node's shutdown.
 var errToolDraining = errors.New("this node is shutting down; another node answers, or this one after it restarts")
 
 // Invoke implements grpc.ClientConnInterface.

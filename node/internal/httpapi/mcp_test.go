@@ -19,7 +19,7 @@ func mcpRequest(t *testing.T, method, body string, headers ...string) *http.Requ
 	return newRequest(t.Context(), method, "/mcp", body, headers...)
 }
 
-// Each refusal must be a JSON-RPC error. The error has the request's id, unless the node had already consumed the body.
+// Each case is an MCP request that the node refuses. The answer must be a JSON-RPC error, with the request's id if that could be read.
 func TestMCPHasTheGuardsAndLimitsOfOtherRoutes(t *testing.T) {
 	f := newFixture()
 	crowded := mcpRequest(t, "POST", mcpSend)
@@ -70,7 +70,7 @@ func TestMCPBodyMayNotTrickle(t *testing.T) {
 	})
 }
 
-// If a proxy removes Content-Length, the node reserves the maximum body size. That memory must be released before the tool waits.
+// Without Content-Length, the node first reserves the maximum body size. Afterwards it must keep only what the real body needs.
 func TestMCPBodyHoldsMemoryOnlyIfItIsLarge(t *testing.T) {
 	f := newFixture()
 	for size, want := range map[int]int64{200: 0, 100_000: 800_000} {

@@ -24,7 +24,7 @@ type originPolicy struct {
 
 // checkSame refuses a request that a page of another origin has made.
 func (o *originPolicy) checkSame(r *http.Request) error {
-	// Browsers send Sec-Fetch-Site only to https and loopback addresses. They omit Origin for images and links.
+	// Check both headers: browsers send Sec-Fetch-Site only to https and loopback addresses, and send no Origin for images and links.
 	switch origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site"); {
 	case site == "same-origin", site == "" && isFromConsole(r), slices.Contains(o.trusted, origin):
 		return nil

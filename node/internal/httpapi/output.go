@@ -79,7 +79,7 @@ func (h *Handler) followOutput(w http.ResponseWriter, r *http.Request, p request
 		return err
 	}
 	err := s.run(r)
-	// If a reader resumes during a drain, the refusal is sent as an event, even if the reader lacks the Accept header of an EventSource.
+	// Before the first event, return errors as an HTTP status. The exception is a reader that resumes at a draining node: it gets an event.
 	if err == nil || !s.begun && (last == "" || !errors.Is(err, api.ErrDraining)) {
 		return err
 	}
@@ -116,8 +116,8 @@ func (s *outputStream) resumeAfter(id string) error {
 	return nil
 }
 
-// position returns the event id from which a reader resumes. It contains the sequence, because the packet id may be forgotten
-// after settlement. An unordered packet is the exception, because its sequence does not belong to the repository in the URL.
+// position returns the event id from which a reader resumes. It names the packet by sequence, because the node may forget the packet's id.
+// For an unordered packet it has 0 instead: that packet is stored in a repository of its own, so its sequence means nothing in the URL's.
 func (s *outputStream) position() string {
 	sequence := s.q.Sequence
 	if s.q.RepoId != s.urlRepo {

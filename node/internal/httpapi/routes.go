@@ -82,7 +82,7 @@ func (h *Handler) addRoutes() {
 		if first := h.paths[path].forMethod(route.Method); first.handle == nil {
 			*first = e
 		} else {
-			// Allow the parameters of both variants, so that each handler can explain why it refuses the other variant's parameters.
+			// Two routes share this method and path. Let both accept each other's parameters, so that the handler can refuse them with a helpful error.
 			e.query = append(e.query, slices.DeleteFunc(first.query, func(name string) bool { return slices.Contains(e.query, name) })...)
 			first.variant, first.query = &e, e.query
 		}

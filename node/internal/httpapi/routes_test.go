@@ -74,7 +74,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// Escaped dots are a valid repository name, even in a route that exists only for POST.
+// The repositories "." and ".." must be reachable if the dots are percent-encoded, also in a route that exists only for POST.
 func TestCallToARepositoryOfDots(t *testing.T) {
 	f := newFixture()
 	for name, repo := range map[string]string{"%2E": ".", "%2E%2E": "..", "..": "", "a/%2E%2E": "", "https:": ""} {
@@ -104,7 +104,7 @@ func everyRoute(yield func(route *apispec.Route, url string) bool) {
 	}
 }
 
-// An ignored filter would make a call affect more than its caller intended. Some clients send a filter as the body of a GET.
+// Every route must refuse unknown parameters, body fields (even in a GET) and headers. An ignored filter could make a call affect too much.
 func TestNoCallIgnoresAPartOfItsRequest(t *testing.T) {
 	f := newFixture()
 	for route, url := range everyRoute {
@@ -127,7 +127,7 @@ func TestNoCallIgnoresAPartOfItsRequest(t *testing.T) {
 	}
 }
 
-// The OpenAPI file lists each route's BodyKeys, so a route with a hand-written reader must accept all of those keys too.
+// Every route must accept each JSON key that the OpenAPI file lists for it. A hand-written parser could miss one.
 func TestEveryDescribedKeyIsRead(t *testing.T) {
 	var bodies func(keys []*apijson.Key) []string
 	bodies = func(keys []*apijson.Key) (list []string) {

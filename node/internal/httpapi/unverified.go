@@ -13,9 +13,9 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// Anybody can send a webhook, so bodies with an unchecked signature have two separate budgets. A body reserves from the first budget as its bytes
-// arrive, so a stalled request holds little memory. A burst can fill that budget with partial bodies that cannot finish. A body that cannot grow
-// therefore waits to reserve its whole length in the second budget, and then never waits again. One address may use a quarter of each budget.
+// Anybody can send a webhook, so bodies with an unchecked signature have two memory budgets of their own. A body reserves from the first as
+// its bytes arrive, so a stalled request holds little. But a burst can fill that budget with partial bodies, none of which can finish. A
+// body that cannot grow therefore waits until its whole length fits into the second budget. One address may use a quarter of each.
 const (
 	// unverifiedBodyTime is how long a webhook's body may take. GitHub waits no longer for the response.
 	unverifiedBodyTime = 10 * time.Second
@@ -33,7 +33,7 @@ type webhookRoute struct {
 	url  string
 }
 
-// unverifiedHold is the memory reservation of one body, in either unverifiedBudget or wholeBudget.
+// unverifiedHold is the memory that one webhook's body has reserved while its signature is unchecked.
 type unverifiedHold struct {
 	h     *Handler
 	route webhookRoute
@@ -107,8 +107,8 @@ func (u *unverifiedHold) await(deadline time.Time, next, size int64) bool {
 	return h.unverifiedLine.wait(deadline, func() bool { return u.moveToWhole(size) || u.growTo(next) })
 }
 
-// moveToWhole moves the body to the budget for whole bodies, if its size fits. One URL gets only half of an address's share,
-// because a provider sends all teams' webhooks from the same addresses, and one team's webhooks may be waiting for its limits.
+// moveToWhole reserves the body's full size in the second budget, if it fits. One URL may use only half of its sender's allowance. A sender
+// such as GitHub uses the same addresses for all teams, and one team's rate-limited webhooks must not block the other teams'.
 func (u *unverifiedHold) moveToWhole(size int64) bool {
 	h, address := u.h, webhookRoute{from: u.route.from}
 	share := h.wholeBudget.Limit() / api.TeamShare
@@ -138,8 +138,7 @@ func (u *unverifiedHold) release() {
 	}
 }
 
-// verifiedBody replaces the body of a request that readUnverified has read. It keeps the memory reserved while
-// the webhook waits for its turn.
+// verifiedBody is a webhook's body that was read into memory to check the signature. The memory stays reserved until release is called.
 type verifiedBody struct {
 	*bytes.Reader
 	release func()

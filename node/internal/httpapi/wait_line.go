@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// waitLine queues requests for memory, in order of arrival. A request that does not fit does not block later requests,
-// because only its own share may be full. The zero value is ready for use.
+// waitLine queues requests for memory, in order of arrival. A request that does not fit does not block later requests, because it may only
+// have hit the limit of its own sender or repository. The zero value is ready for use.
 type waitLine struct {
 	mu      sync.Mutex
 	waiters []*waiter

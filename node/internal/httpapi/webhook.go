@@ -27,7 +27,7 @@ import (
 const (
 	// webhookWait is the longest time from a webhook's arrival to the response.
 	webhookWait = 8 * time.Second
-	// responseTime is the part of a sender's time-out that is left for connecting and for the network.
+	// The node answers this long before a webhook's sender gives up, to allow for connecting and for the network.
 	responseTime = 500 * time.Millisecond
 	// minOfferTime is the time reserved for storing a webhook after the longest possible wait.
 	minOfferTime = 250 * time.Millisecond
@@ -111,7 +111,7 @@ func webhookID(header http.Header, packet *wire.PacketFields) (id string, bySend
 	return webhook.Variant(id, []byte(strings.Join(parameters, "&"))), true
 }
 
-// bodyHolders is a reference count for a body. It calls release once the handler and all offers to the relay have finished with the body.
+// bodyHolders is a reference count for a body. It calls release once the handler and all attempts to publish have finished with the body.
 type bodyHolders struct {
 	count   atomic.Int32
 	release func()
@@ -140,8 +140,8 @@ func (h *Handler) checkWebhookMetadata(packet *wire.PacketFields) error {
 		len(packet.Metadata), size, l.MetadataPairs, l.MetadataBytes))
 }
 
-// offerWithRetry offers a packet repeatedly. It stops when the node accepts the packet, when a refusal is permanent,
-// or when the response is due. The packet must have an id.
+// offerWithRetry tries to publish a packet until the node accepts it, a refusal is permanent, or the response is due. The packet must have
+// an id, so that a retry cannot store it twice.
 func (h *Handler) offerWithRetry(ctx context.Context, packet wire.PacketFields, release func()) (*waystationv1.Receipt, error) {
 	left := time.Until(access.FromContext(ctx).Deadline().Add(minOfferTime))
 	if left < 0 { // the body arrived after the deadline, but the sender is still connected, so start a new wait
@@ -170,12 +170,12 @@ func (h *Handler) offerWithRetry(ctx context.Context, packet wire.PacketFields, 
 	}
 }
 
-// maxOfferedBytes limits, for each repository, the total size of the webhooks that are offered concurrently. Each webhook counts
-// as at least minOfferedBytes. Without the limit, a burst would overflow the mailbox, and the retries would slow down the node.
+// maxOfferedBytes limits the total size of the webhooks that are being published to one repository at once. Each counts as at least
+// minOfferedBytes. Without the limit, a burst would overflow the repository's queue, and the retries would slow down the node.
 const maxOfferedBytes, minOfferedBytes = 2 << 20, 16 << 10
 
-// awaitOffer waits until it is a webhook's turn to be offered, or until the caller's deadline. The webhook is
-// offered in either case, so that a refusal names the cause.
+// awaitOffer waits until the repository has room for this webhook, or until the caller's deadline. Even after the deadline the caller tries
+// to publish, so that any refusal gives the real cause.
 func (h *Handler) awaitOffer(ctx context.Context, packet *wire.PacketFields) (done func()) {
 	repo, size := namespace.FromContext(ctx).ID.Qualify(packet.RepoID), max(int64(len(packet.Content)), minOfferedBytes)
 	if !h.offerLine.wait(access.FromContext(ctx).Deadline(), func() bool { return h.offeredShares.Take(repo, size, 0, maxOfferedBytes) }) {

@@ -173,7 +173,7 @@ func TestWaitingWebhookIsAnsweredBeforeItsSenderGivesUp(t *testing.T) {
 	}
 }
 
-// A provider sends the webhooks of all teams from one address.
+// Two teams' webhooks come from the same address. One team is over its rate limit. Its webhooks must not fill memory or delay the other's.
 func TestWebhooksThatWaitForTheirLimitHoldLittleAndDelayNoOthers(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		f := newBurstFixture(t, quota.Limits{})

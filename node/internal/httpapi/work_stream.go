@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// work opens a split stream, and sends its responses until it ends. api/split_stream.go explains such streams.
+// work opens a worker's stream over HTTP, and writes the responses until it ends. The worker's further messages arrive as separate requests.
 func (h *Handler) work(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	first, err := h.readOpen(w, r, p.name)
 	if err != nil {

@@ -139,7 +139,7 @@ func call[Q, A any](ctx context.Context, t *tools, method func(context.Context, 
 	return answer, err
 }
 
-// optional makes a call whose result is not essential. It returns nil after an error, because the tools must also work without the read permission.
+// optional makes an API call that only adds detail to an answer. It returns nil after an error, for example if the key may not read.
 func optional[Q, A any](ctx context.Context, method func(context.Context, Q, ...grpc.CallOption) (*A, error), q Q) *A {
 	ctx, cancel := context.WithTimeout(ctx, optionalLimit)
 	defer cancel()

@@ -51,8 +51,8 @@ func groupNamed(groups []*waystationv1.Group, name string) *waystationv1.Group {
 	return nil
 }
 
-// existingGroup checks that the named group exists, and returns its name. If no name is given, it succeeds when only
-// one group exists, or when only one group's filter accepts the work. repo and sequence may be zero.
+// existingGroup checks that the named group exists, and returns its name. Without a name, it chooses the only group, or the only group
+// whose filter accepts the given repository and packet. repo may be empty, and sequence may be 0.
 func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence uint64) (string, error) {
 	resp, err := call(ctx, t, t.api.ListGroups, &waystationv1.ListGroupsRequest{})
 	groups := resp.GetGroups()
@@ -72,7 +72,7 @@ func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence u
 	return name, nil
 }
 
-// takers keeps the groups that accept the repository, and then keeps those that accept the packet. It skips a step that would leave no group.
+// takers narrows the groups to those whose filter accepts the repository, then to those that got the packet. Neither step empties the list.
 func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo string, sequence uint64) []*waystationv1.Group {
 	narrow := func(takes func(*waystationv1.Group) bool) {
 		if slices.ContainsFunc(groups, takes) {
@@ -91,7 +91,7 @@ func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo s
 	return groups
 }
 
-// askForGroup suggests the command that creates a group. Only the node knows the namespace of a key, so the namespace is read from a response header.
+// askForGroup returns advice on how to create a group. The command needs the key's namespace, which the node sends in a response header.
 func (t *tools) askForGroup(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, optionalLimit)
 	defer cancel()

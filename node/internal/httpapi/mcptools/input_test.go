@@ -47,7 +47,7 @@ func TestWrongArgumentsAreNamed(t *testing.T) {
 	})
 }
 
-// beforeIDsByContent imitates a node below feature level 11, which ignores the field IdByContent.
+// beforeIDsByContent imitates an old node (below feature level 11), which ignores the request to derive a packet's id from its content.
 type beforeIDsByContent struct{ waystationv1.WaystationClient }
 
 func (n beforeIDsByContent) Publish(ctx context.Context, q *waystationv1.PublishRequest, _ ...grpc.CallOption) (*waystationv1.PublishResponse, error) {

@@ -35,7 +35,7 @@ func newKeeper(ctx context.Context, t *tools, lease time.Duration) *keeper {
 	return k
 }
 
-// leaseFor returns the length of the lease for an agent that may be silent for the given time.
+// leaseFor returns the lease length to request. Without renewals (k is nil), the lease must cover the whole time that the agent may be silent.
 func (k *keeper) leaseFor(silence time.Duration) time.Duration {
 	if k == nil {
 		return silence
@@ -43,8 +43,8 @@ func (k *keeper) leaseFor(silence time.Duration) time.Duration {
 	return min(k.lease, silence)
 }
 
-// hold starts renewing a lease, or extends its deadline. It returns the agent's deadline, or the zero time if the
-// keeper is nil. An expired deadline is not extended, because keeper.keep may already be settling the lease as failed.
+// hold starts renewing a lease for an agent, or extends the time by which the agent must report again. It returns that deadline, which is
+// zero if k is nil. A deadline that has passed is not extended, because the lease may already be being settled as failed.
 func (k *keeper) hold(h handle) (deadline time.Time, inTime bool) {
 	if k == nil {
 		return time.Time{}, true

@@ -127,7 +127,7 @@ func (t *tools) addRepos(ctx context.Context, in lookInput, out *lookOutput) err
 	return err
 }
 
-// lookAtRepo lists packets, starting shortly before the group's next packet. The page offsets are sequences.
+// lookAtRepo lists a repository's packets, by default from shortly before the group's next packet. An offset here is a sequence number.
 func (t *tools) lookAtRepo(ctx context.Context, in lookInput) (*lookOutput, error) {
 	group, err := t.existingGroup(ctx, in.Group, in.Repo, in.Sequence)
 	if err != nil {
@@ -163,7 +163,7 @@ func (t *tools) lookAtPart(ctx context.Context, in lookInput) (*lookOutput, erro
 	return out, nil
 }
 
-// readSentPart adds a page of the packet's content or metadata to u, and returns the page.
+// readSentPart reads a page of the packet's content or metadata, and adds it to the untrusted part of the answer.
 func (t *tools) readSentPart(ctx context.Context, in lookInput, u *untrusted) (*page, error) {
 	resp, err := call(ctx, t, t.api.LookupPacket, &waystationv1.LookupPacketRequest{RepoId: in.Repo, Sequence: in.Sequence, Group: in.Group})
 	switch p := resp.GetPacket().GetPacket(); {
@@ -180,7 +180,7 @@ func (t *tools) readSentPart(ctx context.Context, in lookInput, u *untrusted) (*
 	}
 }
 
-// readWorkersPart adds a page of the packet's result or live output to u, and returns the page.
+// readWorkersPart reads a page of the packet's result or live output, and adds it to the untrusted part of the answer.
 func (t *tools) readWorkersPart(ctx context.Context, in lookInput, u *untrusted) (*page, error) {
 	group, err := t.existingGroup(ctx, in.Group, in.Repo, in.Sequence)
 	if err != nil {

@@ -103,7 +103,7 @@ func (r *relay) connect(transport mcp.Transport, awaitServer func()) *agent {
 	return a
 }
 
-// agent returns a new agent. Its server is of the same kind as a node's server at /mcp.
+// agent returns a new agent. Its MCP server renews no leases, like the one that a node serves at /mcp.
 func (r *relay) agent() *agent {
 	ours, theirs := mcp.NewInMemoryTransports()
 	session := testkit.Must(mcptools.NewServer(r, "test").Connect(r.t.Context(), theirs, nil))
@@ -207,7 +207,7 @@ func (a *agent) outcome() answer {
 	return a.call("wait", args{"repo": "acme/api", "sequence": 1, "wait_seconds": 0})
 }
 
-// The helper late verifies that each tool refuses the handle of an ended lease, and that each refusal tells the agent how to continue.
+// late checks that each tool refuses the handle of an ended lease, and tells the agent how to continue.
 func (a *agent) late(handle any, why string) {
 	a.t.Helper()
 	for tool, in := range map[string]args{"progress": {"message": "late"}, "finish": {"result": "late"}, "give_back": {"outcome": "rejected", "reason": "late"}} {

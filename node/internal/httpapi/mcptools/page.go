@@ -37,8 +37,8 @@ func pageOf(data []byte, offset uint64) *page {
 	return w.page()
 }
 
-// contentPage is like pageOf, but first decodes a packet's content. A few KiB can expand to many MiB, and a node
-// serves many callers at once, so the decoded content is never in memory as a whole.
+// contentPage decompresses a packet's content, and returns the page at the given offset. A few KiB can expand to many MiB, and a node
+// serves many callers at once, so the decompressed content is never in memory as a whole.
 func contentPage(p *waystationv1.CodePacket, offset uint64) *page {
 	w := newPageWriter(offset)
 	if err := decodeContent(w, p); err != nil {

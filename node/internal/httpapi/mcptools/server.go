@@ -22,17 +22,17 @@ import (
 )
 
 const (
-	// callLimit ends a tool call before the client times out. The TypeScript SDK, on which most agents build, waits 60 s.
+	// callLimit ends a tool call before the client gives up. Most agents use the TypeScript MCP SDK, which waits for 60 s.
 	callLimit          = 50 * time.Second
 	defaultWaitSeconds = 20
 	maxWaitSeconds     = 40
-	// nodeRetries and commandRetries are how long a failing API call is retried. A node retries only briefly, because
-	// its drain waits for the calls. The command retries longer, because it can switch to another node.
+	// A failing API call is retried for nodeRetries inside a node, whose shutdown has to wait for the call. `waystation mcp` retries for the
+	// longer commandRetries, because it can switch to another node.
 	nodeRetries    = 2 * time.Second
 	commandRetries = 10 * time.Second
 )
 
-// tools has the handlers of all tools. idleNames and writers are only caches, so the next call may go to another server.
+// tools has the handlers of all MCP tools. It keeps only caches between calls, so an agent's next call may go to another server.
 type tools struct {
 	api       waystationv1.WaystationClient
 	retryFor  time.Duration

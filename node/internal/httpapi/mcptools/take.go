@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// defaultLeaseSeconds is far above a group's usual lease, because an agent calls no tool while it thinks or runs tests.
+	// defaultLeaseSeconds is far above a group's usual lease, because an agent cannot renew a lease while it thinks or runs tests.
 	defaultLeaseSeconds = 600
 	maxLeaseSeconds     = 12 * 3600
 	maxIdleNames        = 256

@@ -16,8 +16,8 @@ const (
 	maxNoteBytes     = 2_000  // limits an error text or an excerpt of the latest output
 )
 
-// The type untrusted holds all text that senders and other workers have written, except repository names. That text
-// is only ever a JSON string in this object, so it can neither end the object nor pose as a field of the answer.
+// untrusted is the part of a tool's answer that holds all text from senders and other workers, except repository names. Such text is always
+// an escaped JSON string in here, so it cannot pose as another field of the answer, or as our own instructions.
 type untrusted struct {
 	Warning      string            `json:"_warning"`
 	ID           string            `json:"id,omitempty"`

@@ -55,7 +55,7 @@ type operation struct {
 
 type description struct {
 	operations []operation
-	// The field answers is one schema for all responses. It describes an object that maps "OPERATION STATUS" or "error" to a response body.
+	// answers is one schema for all responses. To validate a body, wrap it in an object under the key "OPERATION STATUS" or "error".
 	answers *jsonschema.Resolved
 }
 

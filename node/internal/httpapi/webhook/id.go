@@ -15,7 +15,7 @@ import (
 // is none. GitHub and Stripe send an event to all subscriptions under one id, so ID appends a suffix that identifies
 // the subscription. docs/reference/webhooks.md lists the senders.
 func ID(header http.Header, body []byte) string {
-	// A sender that does not follow Standard Webhooks may put its subscription's id in Webhook-Id, which is then the same for all events.
+	// Use Webhook-Id only if the timestamp shows that the sender follows Standard Webhooks. Others may send the same Webhook-Id with every event.
 	var standard string
 	if header.Get("Webhook-Timestamp") != "" {
 		standard = header.Get("Webhook-Id")
@@ -47,7 +47,7 @@ func idInBody(header http.Header, body []byte) string {
 	return ""
 }
 
-// maxStemBytes leaves room for a suffix in the 256 bytes of a packet's id.
+// maxStemBytes is how much of a sender's id is kept, so that a suffix still fits into the 256 bytes of a packet id.
 const maxStemBytes = 240
 
 // Variant returns a distinct id for a webhook that shares its sender's id with another webhook. It appends "~" and

@@ -38,7 +38,7 @@ func TestSecretFilesAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-// A base64 secret is never changed. Other text is changed only if the result has the prefix whsec_.
+// Parsing may strip NAME= and quotes only from a secret with the prefix whsec_. A base64 secret must come through unchanged.
 func FuzzParseSecret(f *testing.F) {
 	for _, seed := range []string{"k", "key", `A_B="whsec_x"`, "a=b", "''", "\x91\xec\x9e"} {
 		f.Add(seed)
