@@ -54,7 +54,7 @@ func findInstallation(cmd *command.Invocation, dir string, user bool) (at agentI
 		}
 		at.settings = agenthook.ClaudeLocalSettings(at.project)
 	}
-	// The outbox is outside the project, because it may hold a key, and must survive `git clean`.
+	// Put the outbox outside the project: it may hold an access key that must not be committed, and `git clean` must not delete it.
 	state := cmp.Or(cmd.Variable("XDG_STATE_HOME"), filepath.Join(home, ".local", "state"))
 	sum := sha256.Sum256([]byte(at.settings))
 	at.outbox = filepath.Join(state, "waystation", "agent", fmt.Sprintf("%.40s-%x", filepath.Base(cmp.Or(at.project, "user")), sum[:4]))
@@ -153,7 +153,7 @@ func (o *hookOptions) describe() string {
 	return withheld + "\n" + linesOf("omits: ", o.omit) + linesOf("allows: ", o.allow)
 }
 
-// omitWord matches an --omit flag in the output of shellLine. The flag may be in single quotes.
+// omitWord matches an --omit flag in the installed hook's command line. The flag may be in single quotes.
 var omitWord = lazy.Regexp(` (?:'--omit=((?:'\\''|[^'])*)'|--omit=([^ ']+))`)
 
 // omittedBy returns the --omit patterns of an installed hook command. A new installation keeps these patterns, so that

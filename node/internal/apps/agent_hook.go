@@ -39,8 +39,8 @@ func IsSilentHook(args []string) bool {
 	})
 }
 
-// RunSilently runs the hook without output, and records any failure in the outbox. Usage errors are hidden too, because
-// their exit code is 2, which tells Claude Code to continue its turn.
+// RunSilently runs the hook without output, and records any failure in the outbox. It hides usage errors too: they exit with code 2, and
+// Claude Code takes that code from a hook as an order to keep working.
 func RunSilently(ctx context.Context, s command.Streams, args []string, dispatch func(context.Context, command.Streams, []string) error) {
 	s.Out, s.Err = io.Discard, io.Discard
 	if s.OfProcess {
@@ -132,8 +132,8 @@ func storeHookEvent(ctx context.Context, cmd *command.Invocation, o *hookOptions
 	return packet, storeInOutbox(cmd, o.outbox, outbox.Packet{Packet: packet})
 }
 
-// packetOptions returns the options for building the packet. Several installations may receive the same event. The options
-// include the --omit patterns of the other installations, so that this installation does not send a file that they omit.
+// packetOptions returns the options for building the packet. The hook may be installed several times (for the user and for projects), and
+// each copy gets the event. The options include the --omit patterns of all copies, so that none sends a file that another omits.
 func (o *hookOptions) packetOptions(cmd *command.Invocation) agenthook.Options {
 	started := cmd.Variable(agenthook.ClaudeProjectVariable)
 	options := agenthook.Options{

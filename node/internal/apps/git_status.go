@@ -120,7 +120,7 @@ func printUnsent(w io.Writer, g gitSource) {
 	})
 }
 
-// registerAtOutbox records the repository in its outbox, so that gitSourcesOf finds it even if the outbox is not in the default folder.
+// registerAtOutbox records the repository in an outbox outside the default folder, so that `outbox` can show the repository's status.
 func registerAtOutbox(repo *gitsend.Repository, s *gitsend.Settings) error {
 	if s.Outbox == "" {
 		return nil

@@ -49,7 +49,7 @@ func outboxDirs(cmd *command.Invocation) []string {
 	return outbox.Known()
 }
 
-// openNamedOutbox opens an outbox that the user has named. Pass true if the command opens no other outbox, so that root may switch to the owner.
+// openNamedOutbox opens an outbox that the user has named. If it is the command's only outbox (alone), a root process may become its owner.
 func openNamedOutbox(cmd *command.Invocation, dir string, alone bool) (*outbox.Outbox, error) {
 	path, err := expandOutboxPath(dir)
 	if err == nil && alone {
@@ -210,7 +210,7 @@ func runOutboxDrop(_ context.Context, cmd *command.Invocation) error {
 	return changeSetAside(cmd, "dropped", (*outbox.Outbox).Drop)
 }
 
-// changeSetAside runs an action on the packets that the user has named. The string argument is a past-tense verb for the output.
+// changeSetAside retries or drops the refused packets that the user has named. The string is the verb for the output, such as "dropped".
 func changeSetAside(cmd *command.Invocation, done string, change func(*outbox.Outbox, []int64) (int, error)) error {
 	all := cmd.Bool("all", false, "take all packets that were set aside")
 	if err := cmd.ParseFlags("DIR (NUMBER…|--all) [flags]"); err != nil {

@@ -106,7 +106,7 @@ func errorOfFailure(f *outbox.Failure) error {
 	return errors.New(describeFailure(f))
 }
 
-// homelessFailure returns the last failure of a hook that had no usable outbox. It returns nil if the command names specific outboxes.
+// homelessFailure returns the last error of a hook that could not record it in any outbox. It returns nil if the command names outboxes.
 func homelessFailure(cmd *command.Invocation) error {
 	if cmd.NArg() > 0 {
 		return nil

@@ -74,7 +74,7 @@ func openToUninstall(dir string) (o *outbox.Outbox, packets uint64, err error) {
 	return o, uint64(status.Waiting) + uint64(len(status.SetAside)), nil
 }
 
-// storeInOutbox stores a hook's packet, which goes to the destination that recordOutbox has recorded.
+// storeInOutbox stores a hook's packet. The outbox already knows the destination from the hook's installation.
 func storeInOutbox(cmd *command.Invocation, dir string, p outbox.Packet) error {
 	o, err := outbox.Open(dir)
 	if err == nil {
@@ -149,7 +149,7 @@ func startSending(cmd *command.Invocation, o *outbox.Outbox) {
 	}
 }
 
-// concernsOnlyTheCaller reports whether an environment variable must be hidden from the sending process. The argument has the form NAME=value.
+// concernsOnlyTheCaller reports whether a NAME=value variable must be hidden from the sending process, which uses the outbox's own settings.
 func concernsOnlyTheCaller(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
 	return strings.HasPrefix(name, "GIT_") || command.IsSecretVariable(entry) || name == config.AddrVariable || name == config.NamespaceVariable

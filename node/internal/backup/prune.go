@@ -94,8 +94,8 @@ func (l location) delete(ctx context.Context) error {
 		return err
 	}
 	files = slices.DeleteFunc(files, func(name string) bool { return !isBackupFile(name) })
-	// Skip an empty folder, because a bucket with versioning may keep listing a deleted backup. Deleting the manifest again
-	// would add another delete marker in every run.
+	// Delete no manifest in an empty folder. A bucket with versioning may keep listing a deleted backup's folder, and each run would then add
+	// another delete marker.
 	if len(files) > 0 {
 		files = slices.Concat([]string{manifestName}, files, []string{manifestName})
 	}

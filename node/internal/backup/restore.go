@@ -49,8 +49,8 @@ type RestoreOptions struct {
 	Logger    *slog.Logger
 }
 
-// Restore creates the data folder of a new single-node cluster from the backup in dir. The data folder must
-// be absent or empty. Restore checks every file before it touches that folder, and then works like RestoreFrom.
+// Restore creates the data folder of a new single-node cluster from the backup in dir. The data folder must be absent or empty. Restore
+// verifies every file of the backup before it touches the data folder.
 func Restore(ctx context.Context, dir string, o RestoreOptions) (Restored, error) {
 	m, err := Read(dir)
 	if err == nil {

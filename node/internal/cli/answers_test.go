@@ -35,7 +35,7 @@ func TestEmptyAndNotFoundAnswersNameTheirNamespace(t *testing.T) {
 	}
 }
 
-// The test runs each suggested command exactly as printed. It uses a namespace, and a group name that needs shell quoting.
+// A repository is blocked, and the test runs each command that the output suggests. The hints need --namespace and a quoted group name.
 func TestHintsAboutABlockedRepositoryWorkAsTyped(t *testing.T) {
 	startNode(t)
 	run := func(line string) commandResult {

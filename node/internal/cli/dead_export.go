@@ -102,7 +102,7 @@ func (e *deadExporter) write(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// writeListed writes the dead letters that e.req selects. If the list is not nil, only dead letters with those sequences are written.
+// writeListed writes the dead letters that match the export's filter. If sequences is not nil, it writes only those with a listed sequence.
 func (e *deadExporter) writeListed(ctx context.Context, w io.Writer, sequences []uint64) error {
 	return eachPage(ctx, e.node.ListDeadLetters, e.req, func(page *waystationv1.ListDeadLettersResponse) error {
 		for _, d := range page.GetDead() {

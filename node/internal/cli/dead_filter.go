@@ -82,7 +82,7 @@ func ageFlags(fs *pflag.FlagSet) (age func() (since, until *timestamppb.Timestam
 	}
 }
 
-// timeFlag parses a timestamp flag if it was given. ageFlag is the name of an alternative flag. The user must not give both flags.
+// timeFlag parses a timestamp flag such as --since, if it was given. It fails if the matching age flag, such as --newer-than, is given too.
 func timeFlag(fs *pflag.FlagSet, name, ageFlag string, at **timestamppb.Timestamp) error {
 	if !fs.Changed(name) {
 		return nil

@@ -91,7 +91,7 @@ type drainProgress struct {
 	Partitions int    `json:"partitions"`
 	// Note warns that the partitions will have fewer voters.
 	Note string `json:"note,omitempty"`
-	// Warning says that the cluster will no longer survive the loss of a zone.
+	// Warning is set if the cluster will no longer survive the loss of a zone.
 	Warning string `json:"warning,omitempty"`
 	Done    bool   `json:"done"`
 }

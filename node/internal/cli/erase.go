@@ -58,7 +58,7 @@ func awaitErasure(ctx context.Context, s command.Streams, conn waystationv1.Ways
 			fmt.Fprintf(s.Err, "waystation: erase: stopped waiting: %v\n", err)
 			break
 		}
-		// Keep these fields from the earlier response, because only the first call finds all matching packets.
+		// Only the first call still finds the packets. Later calls just wait for the nodes to confirm, so keep these fields from the first response.
 		x.Sequence, x.Others, x.MoreMayExist, x.UnorderedRepoId = last.GetSequence(), last.GetOthers(), last.GetMoreMayExist(), last.GetUnorderedRepoId()
 		last = x
 	}

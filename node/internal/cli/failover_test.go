@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/node/internal/backup"
 )
 
-// A call fails over to a node whose address was learned from the first node. The outage is reported only once.
+// The command is given only node a, and learns b's address from a. Both fail once. It must retry, and report the outage only once.
 func TestFailoverMovesOn(t *testing.T) {
 	a, b := fakenode.Start(t), fakenode.Start(t)
 	a.Script(0, fmt.Sprintf(`DescribeCluster nodes{addresses{grpc:%q}} nodes{}`, b.Addr), "DiscardDeadLetters !UNAVAILABLE away", "DiscardDeadLetters discarded:7")

@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 )
 
-// Each invalid flag must cause a usage error, both alone and in combination with all valid flags.
+// Each invalid flag must cause a usage error, both alone and together with valid flags.
 func TestValidFlagsHideNoMistake(t *testing.T) {
 	isolate(t)
 	const (

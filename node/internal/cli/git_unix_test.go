@@ -58,7 +58,7 @@ func TestGitBackfillStopsAtRefusedPackets(t *testing.T) {
 	cli(t, "", "git", "backfill", "-C", dir).says(t, exitFailure, "retry or drop them first")
 }
 
-// The test removes the packet's record from the ledger to simulate a killed hook. The next hook then stores the packet again.
+// A hook is killed after it has stored a packet but before it has recorded that. The next hook must store it with the same position.
 func TestGitPacketThatIsStoredAgainHasTheSamePosition(t *testing.T) {
 	t.Parallel()
 	dir := gitHistory(t, "commit a")

@@ -149,7 +149,7 @@ func groupValue(s setting.Setting, x *waystationv1.GroupSettings) string {
 	}
 }
 
-// foreignSyntax matches characters that are special in globs, regular expressions or lists. They are also valid in names.
+// foreignSyntax matches characters that a user may mean as a glob, a regular expression or a list, but that our patterns take literally.
 var foreignSyntax = lazy.Regexp(`[?\[|^;\s]|\.\*$|[/$]$`)
 
 // noteLiteralPatterns warns about patterns with characters that look special but are matched literally.

@@ -105,7 +105,7 @@ func testConfig(t *testing.T) config.Config {
 	return cfg
 }
 
-// quickConfig is like testConfig, but its back-off is much shorter than the time that --exit-when-empty waits before exiting.
+// quickConfig returns a test node's settings with a back-off of 50 ms, so that retries happen before --exit-when-empty ends a worker.
 func quickConfig(t *testing.T) config.Config {
 	cfg := testConfig(t)
 	cfg.Seed.BackoffBase, cfg.Seed.BackoffMax = 50*time.Millisecond, 50*time.Millisecond

@@ -89,8 +89,8 @@ func TestOutboxWithKilledSendersAndANodeThatIsAway(t *testing.T) {
 	}
 }
 
-// Most kills cause a resend, because the sending process spends most of its time between sending a packet and removing the packet's
-// file.
+// The sending process is killed repeatedly. Most kills fall between the sending of a packet and the removal of its file, and so cause a
+// resend. No packet may be lost or stored twice.
 func TestOutboxWithAKilledSendingProcess(t *testing.T) {
 	c := dialed(t, startNode(t).Addresses.GRPC)
 	dir, home := outboxOfProcesses(t)

@@ -107,7 +107,7 @@ func outlivesCertificate(t *testing.T, n *tlsNode, f certFolder, valid time.Dura
 	return true
 }
 
-// Before the client's files are renewed, the node changes to a new CA and the client's certificate expires.
+// The client starts with an expired certificate and a CA that is not the node's. It must recover once its files are replaced.
 func TestGoClientRecoversOnceItsFilesAreRenewed(t *testing.T) {
 	t.Parallel()
 	f, ca := newCertFolder(t), filepath.Join(t.TempDir(), "ca.pem")

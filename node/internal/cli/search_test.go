@@ -76,7 +76,7 @@ func TestDeadCommandsShareTheirFilter(t *testing.T) {
 	wantOutput(t, "dead list --group ci", exitOK, `ERROR\nr:3 .*\n$`)
 }
 
-// An older node must refuse a request with new filters. If it only ignored the unknown fields, it would discard all dead letters.
+// An older node does not know the new filters, and would discard all dead letters. The reason "+" in the request makes it refuse instead.
 func TestNewDeadFiltersMakeAnOlderNodeRefuse(t *testing.T) {
 	n := fakenode.Start(t)
 	for _, flag := range []string{"--error-text=x", "--error-group=0123456789abcdef", "--letter=r:1"} {

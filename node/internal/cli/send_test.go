@@ -91,7 +91,7 @@ func TestSendChecksTheEncoding(t *testing.T) {
 	}
 }
 
-// A node without a majority either refuses a packet, or takes it and never answers.
+// The node has no majority, so it refuses the packet or never answers. The timeout's message must say whether a resend is safe.
 func TestSendTimeoutSaysHowToResend(t *testing.T) {
 	n := fakenode.Start(t)
 	a, b := file(t, "a", "a"), file(t, "b", "b")

@@ -102,8 +102,8 @@ func (s *sender) run(ctx context.Context, items iter.Seq[packetInput]) error {
 	return failed.Err()
 }
 
-// send loads one packet, queues it, and passes it to the client. It queues first, so that the
-// timeout also applies while the client blocks. It fails only if ctx ends.
+// send loads one packet, and passes it to the client. It first adds the packet to the queue of awaited results, so that the timeout also
+// applies while the client blocks. It fails only if ctx ends.
 func (s *sender) send(ctx context.Context, it packetInput, queue chan<- pendingSend) error {
 	p, err := it.load()
 	a, done := sendResult{name: it.name, id: p.PacketID, byContent: p.IDByContent, repo: p.RepoID}, make(chan sendResult, 1)

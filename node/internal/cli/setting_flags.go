@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// wordCluster is a flag value that clears a setting, as 0 does. If a setting has its own keyword for clearing, it accepts wordCluster too.
+// The flag value "cluster" clears a setting, as 0 does. Every setting that has its own word for clearing accepts "cluster" too.
 const wordCluster = "cluster"
 
 // textFlag stores a flag's value unparsed, because the value may be a keyword instead of a value of the flag's type.

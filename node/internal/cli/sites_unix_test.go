@@ -55,7 +55,7 @@ func (r *route) carry(from io.Reader, to io.WriteCloser) {
 	}
 }
 
-// The commands must fail over before their leases expire. The leases are shorter than both gRPC's keepalive time and a call's timeout.
+// The nearest node is cut off silently while commands hold leases. They must switch nodes before gRPC's keepalive or a timeout notices it.
 func TestCommandsOutlastASiteThatIsCutOff(t *testing.T) {
 	node, proceed := startNode(t).Addresses.GRPC, filepath.Join(t.TempDir(), "proceed")
 	far, near := startRoute(t, node, 40*time.Millisecond), startRoute(t, node, 0)

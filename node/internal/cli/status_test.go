@@ -8,7 +8,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 )
 
-// Each cluster first reports a problem, then fails to answer, and then reports that it is healthy.
+// The fake node reports a problem, then fails to answer, and then reports the case's last state. With --wait, `status` must keep polling.
 func TestStatusWaitsUntilItsConditionsAreMet(t *testing.T) {
 	t.Parallel()
 	const (

@@ -69,7 +69,7 @@ func TestUsageIsTheCost(t *testing.T) {
 		_, settled := sent.Read()
 		testkit.Equal(t, mode, settled[0].GetCost(), want)
 	}
-	// The budget is chosen so that the later packets fit only if the earlier packets are charged 7 and 500.
+	// The budget is 1000. The second packet fits only if the first is charged 7, and the third only if the second is charged 500 instead of 993.
 	mustRun(t, "", "group", "create", "g", "--budget", "1000/h")
 	for _, x := range []struct{ cost, flags, log string }{{"7", "", "--usage-cost"}, {"993", "--usage-cost", ""}, {"493", "", "cost of 493"}} {
 		mustRun(t, "x", "send", "--repo", "r", "--cost", x.cost)

@@ -55,7 +55,7 @@ func TestForwardHoldsItsGroup(t *testing.T) {
 	}
 }
 
-// An import and a mirror derive packet ids from sequences. Unordered packets all have sequence 1, but must not become duplicates.
+// Two unordered packets are mirrored and imported. Both have sequence 1, from which the copies' ids are derived, yet no copy may be dropped.
 func TestCopiesKeepCostAndUnordered(t *testing.T) {
 	startNode(t)
 	_, target, _ := startTarget(t, func(*config.Config) {})

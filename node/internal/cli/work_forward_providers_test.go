@@ -46,8 +46,8 @@ func TestProviderOutagesCostNoPacket(t *testing.T) {
 	testkit.Until(t, time.Minute, 10*time.Millisecond, "all packets to succeed", func() bool { return done.Load() == 3 })
 }
 
-// One packet always gets a 429 that looks like a normal rate limit. Because of its high priority, that packet is tried first after a
-// group hold.
+// One packet always gets a 429 that looks like a normal rate limit, and so pauses the whole group. Its high priority makes it the first to
+// be tried after each pause. It must still become a dead letter, and the other packets must be delivered.
 func TestAPacketThatAloneGets429Ends(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --max-attempts 2 --backoff-base 20ms --backoff-max 20ms").says(t, exitOK)

@@ -227,7 +227,7 @@ func TestKillEndsRequestsToServiceAndFallback(t *testing.T) {
 	}
 }
 
-// The group allows only one attempt. The outage lasts long enough for the circuit breaker to retry several times.
+// The service is down while the circuit breaker retries several times. The group allows one attempt, so a counted failure would be fatal.
 func TestOutageMakesNoDeadLetters(t *testing.T) {
 	startNode(t)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

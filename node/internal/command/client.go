@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// ProbeTimeout is how long a node may take to accept a connection and answer. Once one node has answered, the other
-	// nodes on this machine must answer within probeGrace.
+	// ProbeTimeout is how long a node may take to accept a connection and answer. When a command looks for nodes on this machine, it waits
+	// only probeGrace more for the other nodes once the first has answered.
 	ProbeTimeout = 5 * time.Second
 	probeGrace   = time.Second
 	// CallTimeout is the default time limit for one call to a node.
@@ -33,8 +33,7 @@ func DialClient(ctx context.Context, s Streams, addr string, opts ...client.Opti
 	return dialNodes(ctx, s, found, opts)
 }
 
-// DialWithNamespace is like DialClient, but also asks the node for the key's namespace. An invalid key therefore fails
-// immediately.
+// DialWithNamespace returns a client for the nodes that answer. It first asks for the key's namespace, so an invalid key fails at once.
 func DialWithNamespace(ctx context.Context, s Streams, addr string, opts ...client.Option) (*client.Client, error) {
 	found, err := FindNodesAndNamespace(ctx, s, addr)
 	if err != nil {

@@ -163,7 +163,7 @@ type timeLimit struct {
 // Within returns the option that replaces a call's time limit.
 func Within(limit time.Duration) grpc.CallOption { return timeLimit{limit: limit} }
 
-// attempt makes one call, and returns the raw gRPC error. The first result is true if the call exceeded the default CallTimeout.
+// attempt makes one call, and returns the raw gRPC error. The bool is true if the node did not answer within the default time limit.
 func attempt(ctx context.Context, conn *grpc.ClientConn, method string, req, resp any, opts []grpc.CallOption) (silent bool, err error) {
 	limit := CallTimeout
 	for _, o := range opts {
@@ -183,7 +183,7 @@ func (n *Conn) Invoke(ctx context.Context, method string, req, resp any, opts ..
 	return err
 }
 
-// InvokeWithCode is like Invoke, but also returns the gRPC status code.
+// InvokeWithCode makes a unary call. It returns the gRPC status code, and an error that is rewritten for the user.
 func (n *Conn) InvokeWithCode(ctx context.Context, method string, req, resp any, opts []grpc.CallOption) (codes.Code, error) {
 	conn, err := n.Connect(ctx)
 	if err != nil {

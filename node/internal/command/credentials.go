@@ -30,7 +30,7 @@ type Credentials struct {
 
 type credentialsKey struct{}
 
-// WithCredentials returns a context that carries the credentials for new connections. They are read from the flags that have the given prefix.
+// WithCredentials returns a context that carries the key and TLS settings for new connections. The prefix, such as "to-", selects the flags.
 func WithCredentials(ctx context.Context, args []string, prefix string) context.Context {
 	return context.WithValue(ctx, credentialsKey{}, &Credentials{args: args, prefix: prefix})
 }
@@ -43,7 +43,7 @@ func CredentialsOf(ctx context.Context) *Credentials {
 	return &Credentials{}
 }
 
-// CredentialFlags adds the flags that Credentials.Load reads. The last argument is added to their descriptions.
+// CredentialFlags defines --key-file and the TLS flags, with a prefix before their names. The last argument is added to their help texts.
 func CredentialFlags(fs *pflag.FlagSet, prefix, whose string) {
 	c := &Credentials{prefix: prefix}
 	fs.String(prefix+"key-file", "", fmt.Sprintf("`FILE` with the key%s (default: %s, else the key in %s)", whose, c.variable(config.KeyFileVariable), c.variable(config.KeyVariable)))
@@ -199,8 +199,8 @@ func (c *Credentials) clientOptions(s Streams) (opts []client.Option) {
 	return opts
 }
 
-// LearnNamespace asks the node for the namespace of the command's key. Call it only if the name is needed, because the
-// audit log records a refusal under `status` instead of under the user's actual command.
+// LearnNamespace asks the node for the namespace of the command's key. Call it only if the name is needed: it uses the same API call as
+// `status`, so the audit log would record an invalid key under that call instead of under the user's actual command.
 func (n *Conn) LearnNamespace(ctx context.Context) error {
 	c := CredentialsOf(ctx)
 	if c.Key == nil || c.namespace != "" {
@@ -211,7 +211,7 @@ func (n *Conn) LearnNamespace(ctx context.Context) error {
 	return err
 }
 
-// FindNodesAndNamespace calls FindNodes, and then calls LearnNamespace on a temporary connection.
+// FindNodesAndNamespace returns the nodes that answer. It also asks a node for the key's namespace, and stores that in the credentials of ctx.
 func FindNodesAndNamespace(ctx context.Context, s Streams, addr string) ([]string, error) {
 	found, err := FindNodes(ctx, s, addr)
 	if err != nil {

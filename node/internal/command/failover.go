@@ -18,7 +18,7 @@ import (
 const (
 	// reconnectInterval is how often the nodes are tried while none answers.
 	reconnectInterval = 500 * time.Millisecond
-	// renewTimeout is shorter than CallTimeout, so that a lease can still be renewed at another node if the current node hangs.
+	// renewTimeout is the time limit for renewing a lease. It is short, so that there is time to try another node if the current node hangs.
 	renewTimeout = 4 * time.Second
 )
 
@@ -91,7 +91,7 @@ func (cmd *Invocation) Reconnect(ctx context.Context, why error) {
 	}
 }
 
-// moveOn switches to the node that the monitor picks, if that node accepts a connection. It reports whether the switch succeeded.
+// moveOn switches to the best other node, if that node accepts a connection. It reports whether the switch succeeded.
 func (n *Conn) moveOn(ctx context.Context) bool {
 	next := n.nodes.Pick(n.Addr)
 	found := reachableAddrs(ctx, []string{next}, dialNode)

@@ -93,7 +93,7 @@ type numberFlag[N uint64 | float64] struct {
 	parse func(string) (N, error)
 }
 
-// numberError is a parse error that is shown instead of the general text in valueHints.
+// numberError is a parse error whose own text is shown to the user, instead of the general hint for the flag's type.
 type numberError struct{ error }
 
 // Set implements pflag.Value.
@@ -110,7 +110,7 @@ func (f numberFlag[N]) Set(text string) error {
 	return f.Value.Set(fmt.Sprint(n))
 }
 
-// AlsoParse turns a numeric flag into a numberFlag.
+// AlsoParse lets a numeric flag also accept the notations that the given function parses, such as 40k or 120/min.
 func AlsoParse[N uint64 | float64](fs *pflag.FlagSet, name string, parse func(string) (N, error)) {
 	flag := fs.Lookup(name)
 	flag.Value = numberFlag[N]{flag.Value, parse}

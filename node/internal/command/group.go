@@ -25,7 +25,7 @@ func FindGroup(groups []*waystationv1.Group, name string) *waystationv1.Group {
 	return nil
 }
 
-// UnknownGroup returns the error for a missing group. It uses the same wording as a node. The last argument describes the namespace.
+// UnknownGroup returns the error for a missing group, in a node's wording. The last argument is appended, and names the namespace.
 func UnknownGroup(name string, groups []string, where string) error {
 	remedy := "see `group list`"
 	if near := config.Nearest(name, groups); near != "" && name != "" {

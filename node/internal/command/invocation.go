@@ -40,7 +40,7 @@ func (cmd *Invocation) ParseFlags(usage string) error {
 	return parseFlags(cmd.FlagSet, cmd.RawArgs, strings.TrimSpace(cmd.Name()+" "+usage))
 }
 
-// ParseOperands is like ParseFlags, but requires exactly n operands. If the number differs, it returns a usage error with the given text.
+// ParseOperands parses the arguments, and requires exactly n operands. Otherwise it returns a usage error with the given text.
 func (cmd *Invocation) ParseOperands(usage string, n int, complaint string) error {
 	err := cmd.ParseFlags(usage)
 	if err == nil && cmd.NArg() != n {
@@ -49,7 +49,7 @@ func (cmd *Invocation) ParseOperands(usage string, n int, complaint string) erro
 	return err
 }
 
-// ParseOnlyFlags is like ParseFlags, but refuses operands. The error quotes the first operand, and ends with the hint.
+// ParseOnlyFlags parses the arguments, and refuses operands. The error quotes the first operand, and ends with the hint.
 func (cmd *Invocation) ParseOnlyFlags(usage, hint string) error {
 	err := cmd.ParseFlags(usage)
 	if err == nil && cmd.NArg() > 0 {

@@ -37,9 +37,9 @@ func NamedNamespace(ctx context.Context) string {
 	return name
 }
 
-// NamespaceArg returns the --namespace flag to append to a suggested command, or "". If the user named the default
-// namespace, the flag is included, because WAYSTATION_NAMESPACE may differ. The key's namespace is included if it is
-// known, because the suggested command may need another key.
+// NamespaceArg returns the --namespace flag to append to a suggested command, or "". It repeats a namespace that the user has named, even
+// "default", because WAYSTATION_NAMESPACE could otherwise select another. If none was named, it uses the key's namespace, because the user
+// may run the suggested command with a different key.
 func NamespaceArg(ctx context.Context) string {
 	if name := NamedNamespace(ctx); name != "" {
 		return " --namespace " + name
@@ -62,7 +62,7 @@ func HintsInNamespace(ctx context.Context, text string) string {
 	return shell.HintsInNamespace(text, NamespaceArg(ctx))
 }
 
-// errorInNamespace applies HintsInNamespace to an error, which may come from a node.
+// errorInNamespace adds --namespace to the commands that an error's text suggests.
 func errorInNamespace(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

@@ -101,7 +101,7 @@ func PerSecond(rate float64) string {
 	return fmt.Sprintf("%.0f/s", rate)
 }
 
-// OrDash is like Printable, but returns a dash for an empty text.
+// OrDash returns the text with its control characters replaced, or a dash if the text is empty.
 func OrDash(s string) string {
 	return Printable(cmp.Or(s, "-"))
 }

@@ -171,7 +171,7 @@ func reachableAddrs(ctx context.Context, addrs []string, dial dialFunc) []string
 
 type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// accepts returns a callback for probeAll. The callback checks whether an address accepts a connection.
+// accepts returns a probe that checks whether the address with a given index accepts a connection.
 func accepts(addrs []string, dial dialFunc) func(context.Context, int) []string {
 	return func(ctx context.Context, i int) []string {
 		conn, err := dial(ctx, "tcp", addrs[i])

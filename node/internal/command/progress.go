@@ -37,7 +37,7 @@ const ProgressInterval = 10 * time.Second
 // leader takes less.
 const refusalNoticeDelay = 2 * time.Second
 
-// RefusalNotifier tells the user that a command is waiting because the relay temporarily refuses the command's packets.
+// RefusalNotifier tells the user that a command is waiting because the cluster temporarily refuses the command's packets.
 type RefusalNotifier struct {
 	Stderr  io.Writer
 	Command string // for messages

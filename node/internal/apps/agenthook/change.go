@@ -55,7 +55,7 @@ func (c *change) exactHunks(shape fileShape, after []byte) string {
 			r.replace("", line)
 		}
 	}
-	// The agent's hunks omit a line if only its line ending has changed.
+	// The agent's hunks leave out lines in which only the line ending has changed. If there may be such lines, compare the lines between hunks.
 	endsMayDiffer := shape.Known && (len(shape.Returns) > 0 || bytes.Contains(after, []byte("\r\n")))
 	for _, h := range c.hunks {
 		if endsMayDiffer {
@@ -100,7 +100,7 @@ func (r *restorer) add(h hunk) {
 	}
 }
 
-// compareUntil calls r.keep for each line of the original file until it reaches the given line number.
+// compareUntil copies the lines before the given line number from the original file, and notes any change of their line endings.
 func (r *restorer) compareUntil(number int) {
 	for r.oldNext < number {
 		line := r.before.line(r.oldNext)
@@ -118,7 +118,7 @@ func (r *restorer) keep(shown string) {
 	r.replace(old, withReturns(old, returnsOf(restore(old, now))))
 }
 
-// oldLine returns the next line of the original file. If the fileShape is unknown, the line ending is copied from the new version.
+// oldLine returns the original file's next line, with its real line ending. If that was not recorded, the new file's ending is used.
 func (r *restorer) oldLine(shown, now string) string {
 	line := restore(shown, lazyString(r.before.line(r.oldNext)).String())
 	switch {
@@ -132,8 +132,8 @@ func (r *restorer) oldLine(shown, now string) string {
 	return withReturns(line, max(returnsOf(line), returnsOf(now)))
 }
 
-// restore returns the file's line if it differs from the agent's line only in indentation and CRs. Otherwise restore
-// returns the agent's line, because another hook, such as a formatter, has changed the file since the edit.
+// restore prefers the exact line from the file to the line that the agent has shown, if they differ only in indentation and CRs. A larger
+// difference means that another hook, such as a formatter, has changed the file since, so the agent's line is returned.
 func restore(shown, exact string) string {
 	bare := func(line string) string { return strings.TrimLeft(withReturns(line, 0), " \t") }
 	if exact != "" && bare(exact) == bare(shown) {

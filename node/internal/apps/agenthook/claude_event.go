@@ -109,7 +109,7 @@ func leadingMembers(d *json.Decoder) map[string]any {
 	}
 }
 
-// event converts c to an Event. The argument is true if only the beginning of the input was parsed.
+// event converts c to an Event. Pass true if the input was too large, so that only its beginning was parsed.
 func (c *claudeEvent) event(cut bool) (*Event, error) {
 	e := &Event{cwd: c.Cwd, metadata: map[string]string{
 		"agent": "claude-code", "conversation": c.Session, "turn": c.Prompt, "subagent": c.AgentID,

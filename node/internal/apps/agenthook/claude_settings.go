@@ -21,7 +21,7 @@ const (
 	hookTimeoutSeconds = 15
 )
 
-// claudeGroup is an entry in the list of an event's hooks.
+// claudeGroup is a part of Claude Code's settings: the hooks to run for the tools that match a pattern.
 type claudeGroup struct {
 	Matcher string       `json:"matcher,omitempty"`
 	Hooks   []claudeHook `json:"hooks"`

@@ -16,7 +16,7 @@ type credentialFormat struct {
 	name     string
 	prefixes string                // space-separated strings with which the credential can begin
 	rest     func() *regexp.Regexp // matches the text after a prefix
-	// If isSecret is set, it checks the capture groups of the regular expression, and the prefix may also be the end of a longer word.
+	// isSecret, if set, decides from the capture groups whether a match is a credential. The prefix then need not start a word.
 	isSecret func(groups []string) bool
 }
 

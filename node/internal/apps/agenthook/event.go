@@ -66,12 +66,12 @@ type Options struct {
 	Projects []string
 	// Private lists file patterns in addition to the built-in patterns. The content of a matching file is not sent.
 	Private []string
-	// Allowed lists file patterns. No privacy rule except Private applies to a matching file. The pattern "*" also covers the text of finished turns.
+	// Allowed lists patterns of files to send even if they look private, unless they match Private. "*" also allows the agent's messages.
 	Allowed []string
 	// If AllowIgnored is true, a file's content is sent even if Git ignores the file.
 	AllowIgnored bool
-	// Shared lists the project folders of all installations that send this event to Repo, outermost first. Names in the
-	// packet are derived from Shared instead of Projects, so that all installations build the same packet.
+	// The hook may be installed several times. Shared lists the project folders of all copies that send this event to Repo, outermost first.
+	// Paths and names in the packet are derived from this list, so that all copies build the same packet.
 	Shared []string
 	Notes  Notes
 	// If Warn is set, it is called when an error forces the hook to omit a packet's content.
@@ -112,8 +112,8 @@ func (e *Event) Packet(o Options) (client.Packet, error) {
 	return client.Packet{RepoID: o.Repo, PacketID: e.packetID(o.Notes), Kind: e.kind, Metadata: metadata, Content: []byte(content), CreatedAt: time.Now()}, nil
 }
 
-// packetID returns the same id in every installation, so that the relay stores an event once. Every installation sends every event,
-// because the agent may not load all installations, and because events that are split between outboxes would lose their order.
+// packetID returns an id that is the same in every installed copy of the hook, so that the node stores the event only once. Every copy
+// sends every event: the agent may not load all copies, and events that were split between outboxes would lose their order.
 func (e *Event) packetID(notes Notes) string {
 	if e.kind == kindTurn {
 		notes.removeOld()
@@ -146,7 +146,7 @@ func (e *Event) content(at location, o Options) (content, omitted, credential st
 	if redacted := apikey.Redact(content); redacted != content {
 		content, credential = redacted, "waystation-key"
 	}
-	// Check the whole file too, because a diff may contain part of a private key without the first line, which identifies the key.
+	// Also search the whole file for a private key. The diff may show a part of the key without the BEGIN line by which keys are recognized.
 	if found := cmp.Or(findCredential(content, credentialFormats...), findCredential(string(onDisk), privateKey)); found != "" && !o.allows(at) {
 		return "", omittedCredential, found
 	}

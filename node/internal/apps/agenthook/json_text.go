@@ -74,7 +74,6 @@ func (v *jsonValue) elements() []*jsonValue {
 	return v.children
 }
 
-// stringAt decodes v. It returns "" if v is nil or not a string.
 func (t jsonText) stringAt(v *jsonValue) (s string) {
 	if v != nil {
 		_ = json.Unmarshal([]byte(t[v.start:v.end]), &s) // s stays empty if the value is not a string

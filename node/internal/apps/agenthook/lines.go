@@ -46,7 +46,7 @@ func (s *lineScanner) line(number int) []byte {
 // lineLength returns the length of the first line in the text, including the line ending.
 func lineLength(text []byte) int { return cmp.Or(bytes.IndexByte(text, '\n')+1, len(text)) }
 
-// jsonLineLength is like lineLength, but for JSON-escaped text.
+// jsonLineLength returns the length of the first line in JSON-escaped text, including the escape sequence \n.
 func jsonLineLength(text []byte) int {
 	for i := 0; i < len(text)-1; i++ {
 		if text[i] != '\\' {

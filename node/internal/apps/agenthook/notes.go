@@ -38,7 +38,7 @@ func (n Notes) saveShape(key, file string) error {
 	return err
 }
 
-// takeShape returns the shape that saveShape stored under the key, and deletes the note.
+// takeShape returns what the hook recorded before an edit (whether the file existed, and its line endings), and deletes the record.
 func (n Notes) takeShape(key string) (shape fileShape) {
 	name := filepath.Join(string(n), key)
 	if note, err := os.ReadFile(name); err == nil {
@@ -57,7 +57,6 @@ func (n Notes) numbered(id string) string {
 	return fmt.Sprint(id, "-", uses)
 }
 
-// write writes to a note's file, and returns the file's new size.
 func (n Notes) write(key string, flag int, note []byte) (int64, error) {
 	if n == "" {
 		return 0, nil
@@ -81,7 +80,6 @@ func (n Notes) removeOld() {
 	}
 }
 
-// digest returns a hash of the values.
 func digest(values ...any) string {
 	h := sha256.New()
 	_ = json.NewEncoder(h).Encode(values) // cannot fail, because the values were decoded from JSON

@@ -32,7 +32,7 @@ var privateFolders = []string{".ssh", ".aws", ".gnupg", ".kube"}
 // CheckPattern returns an error if pattern cannot be used in Options.Private or Options.Allowed.
 func CheckPattern(pattern string) error {
 	_, err := path.Match(pattern, "")
-	// Reject patterns that can never match a file in the project, because the files that the user meant to omit would be sent.
+	// Reject a pattern that can never match. Otherwise a mistake in --omit would go unnoticed, and the private files would be sent.
 	outside := !filepath.IsLocal(pattern) || path.Clean(pattern) == "." || strings.HasPrefix(pattern, "~/")
 	otherSyntax := strings.Contains(pattern, "**") || strings.Contains(pattern, ",")
 	if err != nil || outside || otherSyntax {
@@ -46,7 +46,7 @@ func (o Options) allows(at location) bool {
 	return slices.Contains(o.Allowed, "*") || at.path != "" && matchesAny(o.Allowed, at.pathsOf(at.target)...)
 }
 
-// withholds returns the reason why a file at this path must not be sent, or "". It does not examine the content.
+// withholds returns why the file's content must not be sent, or "". It judges by the path alone.
 func (o Options) withholds(at location) string {
 	paths := slices.Concat(at.pathsOf(at.target), at.pathsOf(at.alias), []string{filepath.Base(at.alias)})
 	switch {

@@ -48,7 +48,7 @@ func locate(projects []string, cwd, file string) (at location, inside bool) {
 	return location{project: first, root: first}, false
 }
 
-// aliasIn resolves the links in a file's path up to the project's folder. Links inside the project stay unresolved.
+// aliasIn returns the path by which the project knows a file: symbolic links above the project are resolved, and links inside it are not.
 func aliasIn(project, file string) string {
 	alias := file
 	for dir := filepath.Dir(file); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {

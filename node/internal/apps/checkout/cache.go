@@ -25,7 +25,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// A cache has one folder named layoutVersion, which contains the other folders.
+// The cache's layout is v1/fetched, v1/received and v1/worktrees.
 const (
 	layoutVersion = "v1"
 	fetchedDir    = "fetched"  // clones that have an origin

@@ -153,7 +153,7 @@ func TestParseOrigin(t *testing.T) {
 	}
 }
 
-// The user's Git configuration applies only to fetching. A commit must not trigger a configured filter, and a fetch must not prompt.
+// The user's Git configuration sets a filter, hooks and a password prompt. A checkout must run none of these programs.
 func TestGitRunsNoOtherProgram(t *testing.T) {
 	f := newFixture(t)
 	id := f.commit("echo '* filter=mark' >.gitattributes")

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// packetRefs is the prefix of the refs that protect commits from garbage collection. For each sent ref, the last packet's commit is protected.
+	// Refs under packetRefs protect commits from git gc. There is one for each branch or tag, and it points to the commit of its last packet.
 	packetRefs = "refs/packets/"
-	// standInRefs is the prefix of the refs that point to stand-in commits. The rest of a ref's name is the id of the original commit.
+	// Refs under standInRefs point to commits that were rebuilt from a diff, and so have another id. Each ref is named after the original id.
 	standInRefs = "refs/stand-ins/"
 	// idleFile marks a clone whose last use ended cleanly. The file is missing during a use, and after an interrupted use.
 	idleFile = "idle"
@@ -72,7 +72,7 @@ func (c *clone) prepare(ctx context.Context, objectFormat string) error {
 	return c.git().run(ctx, "init", "--quiet", "--bare", "--template=", "--object-format="+objectFormat)
 }
 
-// obtain returns the id of the packet's commit, or of its stand-in. It tries the cheapest source first.
+// obtain returns the id of the packet's commit, or of a commit with the same files that is built from the diff. It tries cheap sources first.
 func (c *clone) obtain(ctx context.Context, p *push) (string, error) {
 	if id := c.find(ctx, p.commit); id != "" {
 		return id, nil
@@ -132,7 +132,7 @@ func (c *clone) peel(ctx context.Context, name string) string {
 	return c.resolve(ctx, name+"^{commit}")
 }
 
-// find is like peel, but also checks that the clone has all of the commit's files and ancestors. Some of them may be
+// find returns the id of the named commit, or "" unless the clone has the commit with all its files and ancestors. Some of them may be
 // missing if a fetch was interrupted, or if a bundle arrived without its base commit.
 func (c *clone) find(ctx context.Context, name string) string {
 	id := c.peel(ctx, name)
@@ -198,7 +198,7 @@ func (c *clone) keep(ctx context.Context, ref, id string) error {
 	return c.git().run(ctx, "gc", "--auto", "--quiet")
 }
 
-// forget reverts the effects of c.keep and c.setTag when a ref has been deleted.
+// forget handles a deleted branch or tag. It lets git gc collect the ref's commit, and removes the tag if a packet had created it.
 func (c *clone) forget(ctx context.Context, ref string) error {
 	if c.origin == "" && c.isTag(ctx, ref) && c.resolve(ctx, ref) != "" {
 		if err := c.git().run(ctx, "update-ref", "-d", ref); err != nil {

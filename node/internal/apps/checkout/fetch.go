@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// fetchedFile stores when the last fetch of the origin's refs began. Failed fetches count too, so that a stalled origin
-// delays only the first packet of a backlog.
+// fetchedFile stores when the last fetch from the origin began. Packets that were accepted before that time trigger no new fetch. Failed
+// fetches count too, so that an origin that hangs delays only the first packet of a backlog.
 const fetchedFile = "fetched-at"
 
-// refresh fetches the origin's refs, because a cached commit may have new tags. If the packet's own tag is missing, the fetch must
-// succeed. Otherwise refresh ignores errors, and skips the fetch if the refs have already been fetched since the packet was accepted.
+// refresh fetches from the origin even though the commit is cached, because the commit may have new tags. If the packet is for a tag that
+// the clone lacks, the fetch must succeed. Otherwise errors are ignored, and a fetch since the packet's arrival is enough.
 func (c *clone) refresh(ctx context.Context, p *push, isTag bool) error {
 	if c.origin == "" {
 		return nil

@@ -76,7 +76,7 @@ func (g git) reading(input []byte) git {
 // output returns git's standard output without the final newline. If git fails, the error includes git's message.
 func (g git) output(ctx context.Context, args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
-	// gc must end before the clone's lock is released. gc must also pack unreachable objects, because loose objects would trigger gc again.
+	// Run gc in the foreground, so that it ends while the clone is locked. Pack unreachable objects, or their number would trigger gc again.
 	settings := []string{"-c", "core.hooksPath=" + os.DevNull, "-c", "gc.autoDetach=false", "-c", "gc.cruftPacks=true"}
 	cmd := exec.CommandContext(ctx, "git", append(settings, args...)...)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = g.dir, g.env, stopDelay

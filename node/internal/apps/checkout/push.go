@@ -51,8 +51,8 @@ func parsePush(d *client.Delivery) (*push, error) {
 	if isZero(p.base) {
 		p.base = ""
 	}
-	// The tree's id only serves to detect incomplete diffs, which our own senders never send. Skip the check for them,
-	// because a diff cannot reproduce the id of a tree that has an empty subtree or a mode such as 040000.
+	// The tree's id is compared with the result of applying the diff, to detect incomplete diffs. Our own senders' diffs are always complete,
+	// so skip the check for them. It can fail wrongly: a diff cannot reproduce an empty subtree, or a mode written as 040000.
 	if ownSender.MatchString(d.PacketID) {
 		p.tree = ""
 	}
@@ -60,7 +60,7 @@ func parsePush(d *client.Delivery) (*push, error) {
 	if err != nil {
 		return nil, fmt.Errorf("decompress the content: %w", err)
 	}
-	// Detect the format from the content, because a packet that a worker has published may have inherited the metadata of another packet.
+	// Detect the format from the content. The metadata can be wrong, because a worker's follow-up packet inherits them from another packet.
 	switch {
 	case bytes.HasPrefix(content, []byte("# v2 git bundle\n")), bytes.HasPrefix(content, []byte("# v3 git bundle\n")):
 		_, p.pack, _ = bytes.Cut(content, []byte("\n\n"))

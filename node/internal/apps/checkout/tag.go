@@ -42,8 +42,8 @@ func (c *clone) setTag(ctx context.Context, p *push, id, worktree string) error 
 	return forceTag(ctx, gitIn(worktree), p.ref, value)
 }
 
-// tagValue returns the object that the packet names, if it resolves to the given commit. Otherwise tagValue rebuilds an
-// annotated tag from the metadata, because `git describe` ignores lightweight tags, and prefers the newest of a commit's tags.
+// tagValue returns the object that the packet's tag must point to. If the clone lacks the annotated tag's object, tagValue rebuilds it from
+// the metadata. A lightweight tag would not do: `git describe` ignores those, and chooses among a commit's tags by their dates.
 func (c *clone) tagValue(ctx context.Context, p *push, id string) (string, error) {
 	if c.resolve(ctx, p.value) == "" {
 		_, _ = c.unbundle(ctx, p) // c.obtain does not unpack the bundle if the commit is cached; after an error, the tag is rebuilt below

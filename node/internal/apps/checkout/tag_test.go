@@ -23,7 +23,7 @@ func TestTagOfACachedCommit(t *testing.T) {
 	const describe = "git describe; git rev-parse v2.0"
 	f.shows(c, fromCI, describe, "v2.0\n"+tag)
 
-	// Move the tag at the origin. The tag's own packet must still get the tag as it was sent, while other packets get the origin's tag.
+	// Move the tag at the origin. A later packet must see the moved tag, but the packet that announced the tag must still see it as it was sent.
 	f.sh("git tag -f v2.0 HEAD^; git push -qf origin v2.0")
 	f.shows(c, packet("", "new", id), "git rev-parse v2.0", first)
 	f.shows(c, fromHook, describe, "v2.0\n"+tag)

@@ -41,7 +41,7 @@ type Config struct {
 	Timeout time.Duration
 	// MaxResult limits how many bytes of a 2xx response become the result. The rest is dropped.
 	MaxResult int
-	// If WholeAnswers is true, MaxResult does not apply to a model's answer.
+	// If WholeAnswers is true, a language model's answer is kept as the result even if it is longer than MaxResult.
 	WholeAnswers bool
 	// If UsageCost is true, the packet's cost is set to the number of tokens that the model reports.
 	UsageCost bool
@@ -51,7 +51,7 @@ type Config struct {
 	Warn func(d *client.Delivery, text string)
 	// If HoldGroup is true, deliveries to the whole group pause when the service returns 429 or is down.
 	HoldGroup bool
-	// If it is unclear whether the packet or the service is at fault, failed attempts are not counted until OutageGrace has passed.
+	// OutageGrace is how long failures are not counted as attempts while it is unclear whether the packet or the service is at fault.
 	OutageGrace time.Duration
 	// If StreamOutput is true, the body of a 2xx response is copied to the packet's live output as it arrives.
 	StreamOutput bool

@@ -54,8 +54,8 @@ func (f *Forwarder) Handler() client.Handler {
 	}
 }
 
-// Fallback is like Handler, but posts to Config.Fallback, which must be set. Pass it to
-// client.WithFallback, and pass IsServiceDown to client.WithFallbackFor.
+// Fallback returns a handler that posts the packet to Config.Fallback, which must be set. Pass it to client.WithFallback, and pass
+// IsServiceDown to client.WithFallbackFor.
 func (f *Forwarder) Fallback(ctx context.Context, d *client.Delivery) error {
 	body, failure := f.post(ctx, f.fallback, f.cfg.forFallback(), d)
 	switch {

@@ -55,7 +55,7 @@ func (f *Forwarder) reportCost(d *client.Delivery, resp *http.Response, r *reply
 	}
 }
 
-// isRefusal reports whether an HTTP status shows that the model did not run. After a 5xx status that is not listed here, the model may have run.
+// isRefusal reports whether an HTTP status proves that the language model did not run. After any other 5xx status it may have run.
 func isRefusal(status int) bool {
 	return status/100 == 4 && status != http.StatusRequestTimeout || status == http.StatusServiceUnavailable || status == provider.StatusOverloaded
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/outbox"
 )
 
-// Sync is like Send(ctx, nil), but calls makeRoom when the outbox is full. Unlike Backfill, it does not send the refs' history.
+// Sync stores a packet for each ref update that the hooks have missed, and returns how many wait for a backfill. It calls makeRoom when the
+// outbox is full.
 func (s *Sender) Sync(ctx context.Context, makeRoom func() error) (held int, err error) {
 	err = (&backfill{Sender: s, makeRoom: makeRoom}).withRoom(ctx, func() error { return s.catchUp(ctx, nil) })
 	return len(s.ledger.queue), err
@@ -72,8 +73,8 @@ func (b *backfill) withRoom(ctx context.Context, f func() error) error {
 	}
 }
 
-// refsInOrder returns the refs whose history must be sent. A ref whose backfill was interrupted is first, because its
-// updates are held back. The branch of HEAD is next, so that shared commits are sent as its history. Other branches precede the tags.
+// refsInOrder returns the refs whose history must be sent. A ref whose backfill was interrupted comes first, because its new updates wait
+// for it. HEAD's branch is next, so that commits on several branches are sent as part of it. Then come other branches, then tags.
 func (b *backfill) refsInOrder(ctx context.Context) ([]string, error) {
 	head, _ := b.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // the command fails if HEAD is detached
 	rank := func(name string) int {
@@ -124,8 +125,8 @@ func (b *backfill) sendRef(ctx context.Context, name string) error {
 	})
 }
 
-// history returns the values that must still be sent for a ref, newest first. It also returns the base commit of the oldest value. For a
-// branch, it follows the first parents until it reaches a commit that is already backfilled. For any other ref, it returns a single value.
+// history returns the commits that must still be sent for a ref, newest first, and the commit that the oldest one's diff starts from. For a
+// branch, it follows first parents back to a commit that was already sent. For a tag or other ref, it returns only the ref's value.
 func (b *backfill) history(ctx context.Context, name string, state refState) (steps []string, base string, err error) {
 	if state.cursor == state.had {
 		return nil, "", nil

@@ -94,8 +94,8 @@ func (s *Sender) baseFor(ctx context.Context, old string, to *commit) (string, e
 	return s.relatedBranch(ctx, to.id)
 }
 
-// relatedBranch returns the last commit sent for the main branch, if it shares history with the given commit. The
-// result is the fallback base for a new ref if none of the ref's ancestors had a packet of its own.
+// relatedBranch returns the last commit that was sent for the main branch, if it shares history with the given commit. A new ref's diff
+// starts from that commit if none of the ref's ancestors was sent in a packet of its own.
 func (s *Sender) relatedBranch(ctx context.Context, id string) (string, error) {
 	head, _ := s.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // the command fails if HEAD is detached
 	for _, name := range []string{strings.TrimSuffix(head, "\n"), "refs/heads/main", "refs/heads/master"} {

@@ -13,9 +13,9 @@ import (
 
 var errTooLarge = errors.New("the change is larger than a packet")
 
-// Git compresses or compares a whole file before it prints the file's diff, so reaching the output limit can
-// take minutes. A diff that still runs after slowDiff is therefore cancelled if a changed file is larger than hugeFile.
-// Looking for such files first would cost every push two more processes.
+// A diff is cancelled if it still runs after slowDiff and one of its files is larger than hugeFile. Git processes a whole file before it
+// prints anything for it, so the limit on the output could take minutes to trigger. File sizes are checked only for a slow diff, because
+// the check costs two more processes.
 const (
 	slowDiff = time.Second
 	hugeFile = 64 << 20

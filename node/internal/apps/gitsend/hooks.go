@@ -32,7 +32,7 @@ const (
 	blockBegin = "# >>> waystation hook"
 	blockEnd   = "# <<< waystation hook\n"
 
-	// The names of our own files in the folder of saved hooks (see hookDir).
+	// These files are ours. They are in the folder to which Install moves the user's existing hooks.
 	ignoreFile  = ".gitignore"
 	usersFile   = ".waystation-repositories" // lists the Git folders that share these hooks, separated by NUL
 	createdFile = ".waystation-created"      // stores the number of nested folders that Install created, so that Uninstall can remove them
@@ -109,7 +109,8 @@ func hookBlock(name string) string {
 	return strings.Replace(strings.TrimPrefix(hookScript, shebang), "@NAME@", name, 1)
 }
 
-// linkNeighbours creates links next to the saved hooks that point to the hook folder's other files. hook.sh does this too, but may lack permission.
+// linkNeighbours links the hook folder's other files into the folder of the user's moved hooks, which may need them.
+// hook.sh does this too, but may lack the permission.
 func (d hookDir) linkNeighbours() {
 	links, _ := os.ReadDir(d.second())
 	for _, e := range links { // remove old links, so that a hook that gitolite has deleted no longer runs
@@ -129,8 +130,8 @@ func (d hookDir) linkNeighbours() {
 	}
 }
 
-// retire moves a saved hook away after another program has overwritten our script. The saved hook no longer runs,
-// because without our installation that program would have overwritten it.
+// retire disables the user's old hook, which Install had moved aside, after another program has overwritten our script. That program meant
+// to replace the user's hook, so the old hook must not run any more. It is renamed, or deleted if it equals the new hook.
 func (d hookDir) retire(name string, report *Report) error {
 	if !exists(d.saved(name)) {
 		return nil
@@ -194,8 +195,8 @@ func (d hookDir) removeSecond() error {
 	return os.Remove(d.second())
 }
 
-// restoreRenamed replaces our script with the saved hook after another installer has renamed the script. pre-commit renames a hook
-// to NAME.legacy and runs it, and lefthook renames it to NAME.old. Without our script, they would have renamed the saved hook.
+// restoreRenamed uninstalls our script after another installer has renamed it: pre-commit to NAME.legacy (which it still runs), or lefthook
+// to NAME.old. The user's original hook takes that name, as if Waystation had never been installed.
 func (d hookDir) restoreRenamed(name string, report *Report) error {
 	for _, renamed := range []string{name + ".legacy", name + ".old"} {
 		if before, after, ours := d.script(renamed); !ours || before+after != shebang {

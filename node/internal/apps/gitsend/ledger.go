@@ -36,7 +36,7 @@ type refState struct {
 
 // update is a queued change of a ref, whose packet is not yet in the outbox.
 type update struct {
-	// number is random and never 0. It is not a counter, because a restored or copied repository would then repeat packet ids.
+	// number becomes part of the packet id, and is never 0. It is random: with a counter, a restored or copied repository would repeat ids.
 	number  uint64
 	ref, id string
 }

@@ -17,11 +17,11 @@ import (
 const (
 	configuredSection = "hook.waystation"
 	configuredFile    = "hook.sh"
-	// The command must not fail, or Git would refuse the update. It has no absolute path, so the repository can move.
+	// The command always succeeds, because Git refuses a ref update if its hook fails. It has no absolute path, so the repository can move.
 	configuredCommand = `ws() { [ "$1" = committed ] && ws_file=$(git rev-parse --git-common-dir)/waystation/` + configuredFile + ` && [ -r "$ws_file" ] && . "$ws_file"; :; }; ws`
 )
 
-// husky sets core.hooksPath to one of these folders. huskyExclude holds the lines for info/exclude that make Git ignore our files there.
+// The hook manager husky sets core.hooksPath to one of these folders. huskyExclude goes into info/exclude, so that Git ignores our files there.
 const (
 	husky8Dir    = ".husky"
 	husky9Dir    = ".husky/_"
@@ -129,7 +129,7 @@ func (r *Repository) excludeHuskyFiles(hookDirs []string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o777), os.WriteFile(path, []byte(before+after), 0o666))
 }
 
-// claimantOfPostCommit returns the name of a program that uses post-commit or may install it later. Our hook could break that program's installer.
+// claimantOfPostCommit names a program that owns the post-commit hook or may install it later, or returns "". Our hook there could break it.
 func (d hookDir) claimantOfPostCommit() string {
 	text := textOf(d.path(postCommit))
 	_, noLFS := exec.LookPath("git-lfs")

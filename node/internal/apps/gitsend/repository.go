@@ -60,7 +60,7 @@ func newRepository(gitDir, dir string) *Repository {
 		name, _, _ := strings.Cut(entry, "=")
 		return slices.Contains([]string{"GIT_WORK_TREE", "GIT_COMMON_DIR", "GIT_CONFIG", "GIT_DIFF_OPTS"}, name)
 	})
-	// Hide the index, because diff-tree would read all of it, including the attributes.
+	// Point Git to an index that does not exist. Otherwise diff-tree would read the whole index, and apply the attributes in it.
 	r.env = append(r.env, "GIT_DIR="+gitDir, "GIT_NO_REPLACE_OBJECTS=1", "GIT_INDEX_FILE="+filepath.Join(r.StateDir(), "no-index"))
 	return r
 }

@@ -114,7 +114,7 @@ func (l *ledger) differences(current []ref, prefixes []string) []ref {
 	return slices.Concat(deleted, moved, created)
 }
 
-// If a repository has more than manyRefs refs, listing all of them would slow down a push.
+// In a repository with more than manyRefs refs, a push compares only the pushed refs, because listing all refs would slow it down.
 const manyRefs = 100
 
 func (s *Sender) refsToCompare(pushes map[string]Push) []string {
@@ -125,8 +125,8 @@ func (s *Sender) refsToCompare(pushes map[string]Push) []string {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(pushes)), func(name string) bool { return !isBelowAny(name, all) })
 }
 
-// stepsTo returns the values to queue for a ref. `now` is the ref's value in Git, and `tip` is its value in the ledger. The hooks of
-// concurrent pushes run in any order, so a hook may queue nothing. The last push's hook always ensures that the current value is queued.
+// stepsTo returns the values to queue for a ref, given its value in Git (now), its last queued value (tip) and the push that the hook
+// reports. Hooks of concurrent pushes run in any order, so a hook may queue nothing. The last push's hook always queues the current value.
 func stepsTo(now, tip string, p Push) []string {
 	switch {
 	case sameID(tip, now):

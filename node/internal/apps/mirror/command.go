@@ -50,8 +50,8 @@ const minMirrorBatch, maxMirrorBatch = 128, 1024
 // credit returns how many packets the mirror holds at most.
 func (o *options) credit() int { return max(16*o.concurrency, minMirrorBatch) }
 
-// batch returns the batch size. It is only a small part of the credit, because a batch keeps using credit while it
-// waits for room in a full backlog on the target.
+// batch returns the batch size: about an eighth of the packets that the mirror may hold. A batch may wait long for a full repository on the
+// target, and must leave room for the batches of other repositories meanwhile.
 func (o *options) batch() int { return min(max(o.credit()/8, minMirrorBatch), maxMirrorBatch) }
 
 // Run forwards one cluster's packets to another until it is stopped.
@@ -123,7 +123,7 @@ func (o *options) dialTarget(ctx context.Context, cmd *command.Invocation, from 
 	if err != nil || ofKey.Namespace() != namespace.DefaultName || from == namespace.DefaultName {
 		return ofKey, err
 	}
-	// The key may be valid in all namespaces, because a node reports the default namespace for such a key too. So try the source's namespace.
+	// A node reports "default" both for a key of the default namespace and for a key of all namespaces. So try the source's namespace first.
 	same, err := dial(from)
 	if err == nil {
 		if _, err = ID(ctx, same); err != nil {

@@ -38,8 +38,8 @@ type Config struct {
 	// Group is the consumer group on the source. Its order policy must stop a lane at a dead
 	// letter.
 	Group string
-	// If SkipMirrored is true, every packet that any mirror has forwarded is skipped. By default, a packet is skipped only if its route
-	// contains TargetID. That check misses packets once the target has been restored or recreated, because the target's id changes.
+	// If SkipMirrored is true, every packet that came from any mirror is skipped. By default, only packets that have already passed through
+	// the cluster TargetID are skipped. That default fails once the target is restored or recreated, because its id then changes.
 	SkipMirrored bool
 	// Options configure the worker on the source.
 	Options []client.WorkOption
@@ -131,8 +131,8 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 			stop = err
 			break
 		}
-		// Set Unordered, so that the target can forget the packet's single-use repository afterwards. Do not set it in a batch
-		// of several packets, because such a batch contains next packets (published by settlements), which must stay in order.
+		// An unordered packet has a repository of its own. Keep the flag, so that the target forgets that repository afterwards. But several
+		// packets in such a repository are a packet and its follow-ups from workers, which must stay in order.
 		p.Unordered = len(batch) == 1 && wire.IsUnorderedRepo(d.RepoID)
 		send, indexes = append(send, p), append(indexes, i)
 		done = i + 1
@@ -206,7 +206,7 @@ func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route str
 	return p, nil
 }
 
-// rootOf returns the Root field for a forwarded packet. The root determines a packet's age, which must be the same in both clusters.
+// rootOf returns the reference to the original packet that d descends from. Both clusters must compute d's age from that same packet.
 func (m *Mirror) rootOf(d *client.Delivery) string {
 	switch {
 	case strings.HasPrefix(d.Root, "/"):
@@ -219,8 +219,8 @@ func (m *Mirror) rootOf(d *client.Delivery) string {
 	return d.Root
 }
 
-// resolveConflict resends a packet under a generated id, after the rest of its batch. This is needed because a target
-// below feature level 13 treats a packet with a known id as a duplicate, even if the content differs.
+// resolveConflict resends a packet under a generated id, after the rest of its batch. It is used if the target already has different
+// content under the packet's id. A target below feature level 13 would drop the packet as a duplicate.
 func (m *Mirror) resolveConflict(ctx context.Context, d *client.Delivery, p *client.Packet) (r client.Receipt, err error) {
 	if p.PacketID, err = m.generatedID(ctx, d); err != nil {
 		return r, err

@@ -140,7 +140,7 @@ func TestRunForwardsInOrderAndStopsAtARefusal(t *testing.T) {
 	})
 }
 
-// Each cluster gets one packet from a sender, and must end with one copy of each packet that reaches it.
+// Clusters mirror to each other in loops, and each starts with one packet. No cluster may end with two copies of a packet.
 func TestNoPacketReturns(t *testing.T) {
 	for name, c := range map[string]struct {
 		mirrors      string // the mirrors to run, in order; "A" means cluster "a" after a restore has changed its id

@@ -47,7 +47,7 @@ func (o *Outbox) Drop(numbers []int64) (int, error) {
 	})
 }
 
-// takeAside runs a function on each chosen packet. It locks the ledger separately for each packet, so that Store is not blocked for long.
+// takeAside runs a function on each chosen set-aside packet. It takes the lock once per packet, so that storing is not blocked for long.
 func (o *Outbox) takeAside(numbers []int64, take func(*ledger, entry) error) (int, error) {
 	chosen, err := o.chooseAside(numbers)
 	if err != nil {

@@ -107,7 +107,7 @@ func publish(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.Co
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	resp, err := waystationv1.NewWaystationClient(conn).Publish(ctx, &waystationv1.PublishRequest{Packet: packet})
-	// If the receipt says "withdrawn", set the packet aside so that the user notices. An erased packet is deleted instead, because no copy may remain.
+	// The packet was cancelled in the cluster. Set it aside, so that the user notices. An erased packet is deleted instead: no copy may remain.
 	if why := resp.GetReceipt().GetWithdrawn(); why != "" && !strings.HasPrefix(why, "erased") {
 		return outcome{verdict: refused, reason: why}
 	}

@@ -176,7 +176,7 @@ func (o *Outbox) shared() bool {
 	return o.mode&fs.ModeSetgid != 0 && o.mode&0o020 != 0
 }
 
-// staging returns options for an atomic write whose temporary file is in incomingDir.
+// staging returns options for an atomic write whose temporary file is inside the outbox.
 func (o *Outbox) staging(mode fs.FileMode, durable bool) atomicfile.Options {
 	return atomicfile.Options{Mode: mode, IgnoreUmask: true, Temp: o.path(incomingDir, rand.Text()), Exclusive: true, NoSync: !durable}
 }

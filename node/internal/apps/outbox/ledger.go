@@ -92,7 +92,7 @@ func (o *Outbox) rebuildLedger() (ledger, error) {
 	return ledger{Last: max(lastNumber(waiting), lastNumber(aside)), Used: usageOf(slices.Concat(waiting, aside))}, err
 }
 
-// adoptOrphans adds packets that are missing from the ledger because a process died after queueing their files.
+// adoptOrphans updates the counters for packets whose process died after it had queued their files but before it had counted them.
 func (o *Outbox) adoptOrphans(l *ledger) {
 	for {
 		info, err := os.Lstat(o.packetPath(waitingDir, l.Last+1))
@@ -103,7 +103,7 @@ func (o *Outbox) adoptOrphans(l *ledger) {
 	}
 }
 
-// recountIfEmpty corrects l.Used if no packet is waiting. Normally the sender recounts, but no sender starts for an empty queue.
+// recountIfEmpty corrects l.Used if no packet is waiting. Normally the sending process does that, but none runs for an empty queue.
 func (o *Outbox) recountIfEmpty(l *ledger) {
 	if waits, err := o.hasPackets(waitingDir); err == nil && !waits {
 		if aside, err := o.list(asideDir); err == nil {

@@ -67,7 +67,7 @@ func (s *sender) connect(ctx context.Context) {
 	})
 }
 
-// holdAll makes all repositories wait for a new connection.
+// holdAll drops the connection, and stops sending for all repositories until a back-off has passed.
 func (s *sender) holdAll(o outcome) {
 	s.disconnect()
 	s.dialAt = time.Now().Add(o.backoff(s.failures))

@@ -88,7 +88,8 @@ func fieldsOf(p Packet) *wire.PacketFields {
 	case !p.Unordered:
 		f.Producer, f.Epoch, f.Sequence = cmp.Or(p.Producer, rand.Text()), 1, 1
 	case p.PacketID == "" && !p.IDByContent:
-		// An unordered packet cannot have a position, so it gets an id. If f.Webhook is set, the node remembers the id for days instead of an hour.
+		// The node must recognize a resend, but an unordered packet cannot use a producer's position. Give it an id instead. The Webhook flag
+		// makes the node remember that id for days instead of an hour.
 		f.PacketID, f.Webhook = rand.Text(), true
 	}
 	return f

@@ -15,9 +15,9 @@ import (
 const (
 	maxCalls     = 64
 	maxCallBytes = 64 << 20
-	// maxReasons limits the number of repositories for which the report stores a reason.
+	// maxReasons limits for how many repositories the sender's status file says why their packets wait.
 	maxReasons = 100
-	// nodePatience is how long a sender retries an undecided packet on the same node. It then reconnects, because the node may be isolated.
+	// If a node keeps failing calls without a final answer for nodePatience, the sender reconnects, because that node may be cut off.
 	nodePatience = 5 * time.Second
 	// idlePollInterval replaces pollInterval while no node answers, to save a laptop's battery during a long outage.
 	idlePollInterval = 250 * time.Millisecond
@@ -232,7 +232,6 @@ func (s *sender) background(work func() (apply func())) {
 	}()
 }
 
-// advance moves on to a repository's next packet.
 func (s *sender) advance(q *queue, result outcome) {
 	if result.verdict != refused {
 		s.removed = s.removed.plus(usage{1, q.packets[0].size})

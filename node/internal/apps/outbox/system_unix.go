@@ -16,7 +16,7 @@ const lockDescriptor = 3
 // concurrent callers start only one process.
 func detach(cmd *exec.Cmd, lock *os.File) {
 	cmd.Dir, cmd.ExtraFiles, cmd.SysProcAttr = "/", []*os.File{lock}, &syscall.SysProcAttr{Setsid: true}
-	// Go passes inherited descriptors on to a child. Prevent that, because the reader of an inherited pipe would block until the sender exits.
+	// The child must not get this process's inherited descriptors. If it held a pipe open, the pipe's reader would block until the child exits.
 	open, _ := os.ReadDir("/dev/fd")
 	for _, e := range open {
 		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > syscall.Stderr {

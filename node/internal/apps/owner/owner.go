@@ -44,7 +44,7 @@ func Name(path string) string {
 	return strconv.Itoa(uid)
 }
 
-// LocksOut reports whether the owner of the second folder cannot write to the first folder, because the first folder belongs to another user.
+// LocksOut reports whether dir belongs to a different user than the second folder, and is not writable for that folder's owner.
 func LocksOut(dir, model string) bool {
 	uid, gid, mode := stat(dir)
 	wantUID, wantGID, _ := stat(model)

@@ -16,7 +16,7 @@ func detach(cmd *exec.Cmd) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 }
 
-// guardDelay delays startGuard, so that a quick command needs no second process.
+// guardDelay is how long a command runs before its watchdog process is started, so that a quick command needs no second process.
 const guardDelay = 100 * time.Millisecond
 
 // runGuarded runs a detached command, and ensures that the command and its children are killed if the worker dies.

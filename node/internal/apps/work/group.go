@@ -56,9 +56,9 @@ func warnUnknownVariant(ctx context.Context, cmd *command.Invocation, group, var
 	}
 }
 
-// checkLevelForWork warns at startup about flags that need a higher feature level, because a worker does not raise the
-// level. If the flag is --then-kind, it returns an error instead, because each packet would be processed repeatedly. A
-// failed call to the node is ignored here, because the worker reports the problem later.
+// checkLevelForWork warns at startup about flags that the cluster's feature level does not support. For --then-kind it returns an error
+// instead: every settlement would be refused, so each packet would be processed again and again. A failed call to the node is ignored here,
+// because the worker reports the problem later.
 func (o *options) checkLevelForWork(ctx context.Context, cmd *command.Invocation) error {
 	if o.thenKind == "" && !o.streamOutput && !o.holdGroup {
 		return nil

@@ -43,7 +43,7 @@ type commandOutput struct {
 	kept   resultBuffer
 }
 
-// newOutput returns the destination for a command's output. Output that is not needed for a result or a next packet goes to the worker's stdout.
+// newOutput returns the destination for a command's output. Unless it becomes a result or a follow-up packet, it goes to the worker's stdout.
 func (o outputOptions) newOutput(d *client.Delivery, stdout io.Writer) *commandOutput {
 	out := &commandOutput{outputOptions: o, writer: stdout}
 	if o.keepOutput || o.thenKind != "" {
@@ -55,8 +55,8 @@ func (o outputOptions) newOutput(d *client.Delivery, stdout io.Writer) *commandO
 	return out
 }
 
-// attachTo stores a successful command's output as the packet's result, as the next packet, or both, depending on the
-// options. The returned error decides the packet's settlement.
+// attachTo stores a successful command's output as the packet's result, as a follow-up packet, or both, depending on the options. The
+// returned error decides the packet's settlement.
 func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
 	if o.keepOutput {
 		d.SetResult(o.kept.data)
@@ -70,7 +70,7 @@ func (o *commandOutput) attachTo(d *client.Delivery, stderr io.Writer) error {
 	return nil
 }
 
-// publishNext publishes the output as the next packet after d, unless the output is empty. The returned error decides the settlement of d.
+// publishNext publishes the output as a follow-up packet of d, unless the output is empty. The returned error decides the settlement of d.
 func publishNext(d *client.Delivery, kind string, output []byte, truncated bool) error {
 	switch {
 	case truncated: // give up, because the next worker could not detect the truncation, and a retry would be charged again

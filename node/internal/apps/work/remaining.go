@@ -133,11 +133,11 @@ func RemainingInCluster(ctx context.Context, c *client.Client, group string) (Re
 	return sum, err
 }
 
-// remainingOnNodes sums a group's remaining work over the nodes that are not down. If a request fails, the sum covers
-// only the other nodes, and failedNode is the first node that failed.
+// remainingOnNodes sums a group's remaining work from the metrics of the nodes that are not down. If a node's metrics cannot be read,
+// for example behind a load balancer, it uses the group's counts from the API instead. If that fails too, the sum covers only the
+// other nodes, and failedNode is the first node that failed.
 //
-// It uses both the nodes' metrics and the group's counts from the API. The metrics are needed to distinguish blocked from ready
-// packets, and for older nodes, which have no counts. The counts are needed because the metrics cannot be read through a load balancer.
+// The metrics come first, because they distinguish blocked from ready packets, and because older nodes have no counts.
 func remainingOnNodes(ctx context.Context, c *client.Client, nodes []client.NodeInfo, group string) (sum Remaining, failedNode string, failure error) {
 	limited, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
 	defer cancel()

@@ -56,7 +56,7 @@ func New(cfg Config) *Copies {
 	return &Copies{cfg: cfg, readSem: make(chan struct{}, 1)}
 }
 
-// Service returns the methods of peerv1.PeerServer that this package implements.
+// Service returns the handlers for other nodes' requests about this node's replicas.
 func (c *Copies) Service() *Service { return &Service{c} }
 
 // acquireRead blocks until no other replica is being read. The caller must call end afterwards.

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Service has the methods of peerv1.PeerServer that are about replicas.
+// Service answers other nodes' requests about this node's replicas. It is a part of peerv1.PeerServer.
 type Service struct{ c *Copies }
 
 // Verify implements peerv1.PeerServer.

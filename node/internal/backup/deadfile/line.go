@@ -14,7 +14,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// These reasons appear in a node's file of lost packets. The sender of an unconfirmed packet may not have received a receipt.
+// A node uses these reasons in its file of lost packets. "unconfirmed" means that the packet's sender may never have got a receipt.
 const (
 	ReasonLost        = "lost"
 	ReasonUnconfirmed = "unconfirmed"

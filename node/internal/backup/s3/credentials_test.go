@@ -150,7 +150,7 @@ func TestRefusedCredentialsNameTheCause(t *testing.T) {
 	} {
 		m.urls = nil
 		m.writeToken(t, c.token)
-		// Delete ignores a missing object. It would therefore wrongly succeed if a missing token file were mistaken for a missing object.
+		// The call is Delete, which ignores a missing object. It would wrongly succeed if a missing token file were mistaken for a missing object.
 		err := m.open(t, c.variables).Delete(t.Context(), "k")
 		if text := fmt.Sprint(err); !strings.Contains(text, c.want) || strings.Contains(text, "hunter2") || errors.Is(err, fs.ErrNotExist) || len(m.urls) > 1 {
 			t.Errorf("%+v: %v after %q", c, err, m.urls)
@@ -254,7 +254,7 @@ func TestPausesFollowRetryAfter(t *testing.T) {
 	}
 }
 
-// Whatever an issuer answers, no request is signed with an empty key, and no error shows the secret.
+// The credentials service returns arbitrary text. No request may then be signed with an empty key, and no error may show the secret.
 func FuzzAnswerOfAnIssuer(f *testing.F) {
 	for _, answer := range []string{
 		"", "null", "<html>", `{"SecretAccessKey":"hunter2"}`, `{"AccessKeyId":"a","SecretAccessKey":"hunter2"}`,

@@ -25,7 +25,7 @@ func (b *Bucket) Delete(ctx context.Context, key string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	// The marker's version is "null" while versioning is suspended.
+	// A delete marker means that the bucket keeps the old version, unless the marker's version is "null": versioning is then suspended.
 	if r.header.Get("X-Amz-Delete-Marker") == "true" && r.header.Get("X-Amz-Version-Id") != "null" {
 		b.versioned.Store(true)
 	}

@@ -50,7 +50,7 @@ type response struct {
 func (b *Bucket) do(ctx context.Context, q request) (response, error) {
 	for attempt, delay := 1, b.cfg.RetryDelay; ; attempt, delay = attempt+1, 2*delay {
 		r, err := b.attempt(ctx, q)
-		// Credentials can expire before their planned renewal if the service's clock is ahead of the local clock.
+		// If the service's clock is ahead of ours, credentials can expire before their planned renewal. Drop them, so that the retry gets new ones.
 		expired := b.cfg.issuer != nil && hasCode(err, "ExpiredToken")
 		if expired {
 			b.issued.Store(nil)

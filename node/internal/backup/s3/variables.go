@@ -60,7 +60,7 @@ func (v variables) webIdentity(bucketRegion string) (issuer, error) {
 	if w.role == "" {
 		return nil, errors.New("AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN: name the role to assume")
 	}
-	// Prefer the region from the environment, because this machine may only be able to reach STS in its own region.
+	// For STS, prefer the environment's region to the bucket's region, because this machine may reach STS only in its own region.
 	amazon := "https://" + amazonHost("sts", cmp.Or(v.region(), bucketRegion))
 	var err error
 	if w.endpoint, err = parseEndpoint(cmp.Or(v.endpoint("STS"), amazon)); err != nil {

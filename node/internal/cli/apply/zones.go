@@ -73,7 +73,7 @@ func (p *planner) compareZones(ctx context.Context, want *wantedZones) error {
 	return nil
 }
 
-// zonesText is like listText, but keeps the order.
+// zonesText formats the names as a YAML list, in their given order. It returns "" for an empty list.
 func zonesText(names []string) string {
 	if len(names) == 0 {
 		return ""

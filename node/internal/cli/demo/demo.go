@@ -25,7 +25,7 @@ import (
 
 const (
 	startTimeout = 2 * time.Minute
-	// downtime is how long a killed node stays down. It does not apply if the user chose the node by typing its number.
+	// downtime is how long a killed node stays down before the demo restarts it, unless the user chose the node by typing its number.
 	downtime = 10 * time.Second
 	tick     = 250 * time.Millisecond
 )

@@ -15,8 +15,8 @@ import (
 
 const (
 	auditInterval = 3 * time.Second
-	// maxOpen limits a repository's unprocessed packets. This bounds the ledger's size, and the backlog of a blocked
-	// repository or a paused group.
+	// maxOpen limits how many unprocessed packets the demo sends to one repository. This bounds the demo's memory, and the backlog while a
+	// repository is blocked or a group is paused.
 	maxOpen  = 25
 	idPrefix = "demo-"
 )

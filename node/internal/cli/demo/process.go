@@ -20,7 +20,7 @@ const FolderVariable = "WAYSTATION_DEMO_FOLDER"
 const (
 	// orphanTimeout limits how long a node may take to shut down after the demo's process has died.
 	orphanTimeout = 20 * time.Second
-	// othersTimeout limits how long an orphaned node waits for the other nodes, because a killed node never reports its exit.
+	// othersTimeout limits how long a node waits for the other nodes to stop after the demo has died. A killed node never reports its exit.
 	othersTimeout = 10 * time.Second
 	logTailBytes  = 4096
 )
@@ -102,8 +102,8 @@ func ServeNode(ctx context.Context, in io.Reader, dir string, serve func(context
 	return err
 }
 
-// awaitOtherNodes waits until no data folder has an endpoints file, which marks a running node. If its files were
-// deleted during its shutdown, a node could crash and leave new files behind.
+// awaitOtherNodes waits until no data folder has the file OWNER, which marks a running node. The demo's folder must not be deleted earlier:
+// a node that is still shutting down could crash, and leave new files behind.
 func awaitOtherNodes(dir string) {
 	for deadline := time.Now().Add(othersTimeout); time.Now().Before(deadline); time.Sleep(tick) {
 		if running, _ := fs.Glob(os.DirFS(dir), "*/OWNER"); len(running) == 0 {
