@@ -25,8 +25,8 @@ func (m *Member) nodesToAvoid(p *Components) []identity.NodeID {
 	return out
 }
 
-// unsteadyNodes returns the nodes that were unreachable recently. It tracks nodes only while a zone is preferred or
-// drained. Only moverLoop calls it.
+// unsteadyNodes returns the nodes that were unreachable recently. It tracks nodes only while the operator has preferred or drained a zone.
+// Only moverLoop calls it.
 func (m *Member) unsteadyNodes(v *meta.View) []identity.NodeID {
 	var contacts []mover.Contact
 	if !v.Zones().IsZero() {

@@ -96,7 +96,7 @@ type Callbacks struct {
 	SaveLostEntries func(storage.RaftGroupID) error
 	// DiskFree returns the free disk space in bytes.
 	DiskFree func() int64
-	// DiskCapacity returns the disk's size and reserve in bytes, for this node's report. It may be nil.
+	// DiskCapacity returns the disk's size, and the free space below which the node counts as full, in bytes. It may be nil.
 	DiskCapacity func() (size, reserve uint64)
 	// RegisterServices registers the gRPC services of the peer port, including the methods of Member.Service.
 	RegisterServices func(*grpc.Server)
@@ -110,8 +110,8 @@ func (c *Config) dialTLS() *tls.Config {
 	return c.TLS
 }
 
-// windows returns wide flow-control windows if the node has a zone, because its peers may then be far away. The
-// windows cannot adapt to the round trip, because gRPC fixes their size before a connection opens.
+// windows returns large gRPC flow-control windows if the node has a zone, because its peers may then be far away. The size cannot depend on
+// the measured round trip, because gRPC needs it before a connection opens.
 func (c *Config) windows() peers.Windows {
 	if c.Settings.Zone == "" {
 		return peers.Windows{}

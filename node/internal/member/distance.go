@@ -16,8 +16,8 @@ func (m *Member) Allow(local time.Duration) time.Duration {
 	return distance.Allow(local, m.transport.FarthestRoundTrip())
 }
 
-// formerLeaderSilence is how long a replaced leader must be silent before the calls to it are given up. An idle
-// node sends a ping every 500 ms.
+// formerLeaderSilence is how long a replaced leader may be silent before the calls to it are aborted. A live node sends at least a ping
+// every 500 ms.
 const formerLeaderSilence = 700 * time.Millisecond
 
 // lastLeaders holds the last known leader of each group. Only leaderTableLoop uses it.
@@ -42,8 +42,8 @@ func (l lastLeaders) update(ofMeta leadership, partitions []leadership) map[iden
 	return replaced
 }
 
-// giveUpIfSilent fails all calls and streams to a replaced leader that stays silent. This is needed because an unreachable node does not close its
-// connections: forwarded calls would wait for their timeouts, and workers' sessions would not get back the credit that they lent to that node.
+// giveUpIfSilent aborts all calls and streams to a replaced leader that stays silent. An unreachable node does not close its connections.
+// Forwarded calls would wait for their timeouts, and workers would keep capacity reserved for packets from that node.
 func (m *Member) giveUpIfSilent(n identity.NodeID) {
 	limit := distance.Allow(formerLeaderSilence, m.transport.RoundTrip(n))
 	silence, known := m.transport.SinceHeard(n)

@@ -40,7 +40,6 @@ type leaderTable struct {
 	changed    chan struct{}
 }
 
-// set replaces the table.
 func (l *leaderTable) set(partitions []leadership, nodes []nodeAddresses) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -32,12 +32,12 @@ type moverTable struct {
 	mu     sync.Mutex
 	groups map[storage.RaftGroupID]*raftGroupMover
 
-	// Only moverLoop uses these fields. The field unsteady caches the result of mover.Lapses for the current round.
+	// Only moverLoop uses these fields. They track which nodes were unreachable recently; unsteady is the list for the current pass.
 	lapses   mover.Lapses
 	unsteady []identity.NodeID
 }
 
-// raftGroupMover holds the mover of one raft group. Only moverLoop uses the field mover.
+// raftGroupMover tracks the moves of one raft group's replicas between nodes. Only moverLoop uses the field mover.
 type raftGroupMover struct {
 	mover *mover.Mover
 	// The inputs and the time of the last Plan, and whether it had nothing to do. Only moverLoop

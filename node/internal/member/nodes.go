@@ -18,7 +18,7 @@ func (m *Member) Client(n identity.NodeID) (peerv1.PeerClient, error) {
 	return m.pool.Peer(n.String(), addr)
 }
 
-// Select selects nodes for peers.Ask. A node may be named more than once.
+// Select returns the given nodes, without duplicates, as the recipients of a request to several nodes (peers.Ask).
 func (m *Member) Select(ids ...identity.NodeID) peers.Nodes {
 	nodes := peers.Nodes{Self: m.cfg.Identity.Node, Client: m.Client, OnFailure: func(n identity.NodeID, err error) {
 		m.log.Debug("no answer", "node", m.NameOf(n), "err", err)

@@ -112,8 +112,8 @@ type joinFailures struct {
 	lastErr          error
 }
 
-// The method lasts returns true once the probe has found only permanent failures for a period of giveUpAfter. It runs
-// the probe at most once a second. If the first argument is false, it restarts the period without probing.
+// lasts reports whether joining has failed permanently at every probe for a period of giveUpAfter. It runs the probe at most once a second.
+// If the caller does not suspect a permanent failure, the period restarts without a probe.
 func (v *joinFailures) lasts(suspected bool, probe func() (permanent bool, err error)) bool {
 	if !suspected {
 		v.since, v.lastErr = time.Now(), nil

@@ -17,13 +17,12 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Service has the methods of peerv1.PeerServer that are about membership.
+// Service answers other nodes' requests about membership. It is a part of peerv1.PeerServer.
 type Service struct{ m *Member }
 
-// Service returns the methods of peerv1.PeerServer that the Member implements.
+// Service returns the handlers for other nodes' requests about membership.
 func (m *Member) Service() *Service { return &Service{m} }
 
-// registerAlone registers a peer service that has only the Member's methods.
 func (m *Member) registerAlone(s *grpc.Server) {
 	peers.Register(s, struct {
 		*Service

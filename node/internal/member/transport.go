@@ -85,8 +85,8 @@ func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 	return x.Addresses.Peer, x.Addresses.Peer != ""
 }
 
-// PeerAddress returns a node's peer address for gRPC calls. With TLS, it ignores a gossiped address whose host differs
-// from meta's record, because these calls identify the other node only by its certificate.
+// PeerAddress returns the address for gRPC calls to a node. With TLS, the host must be the one that meta records, whatever gossip says.
+// These calls recognize a node only by its certificate's host name, so a wrong gossiped host would let another node pose as it.
 func (m *Member) PeerAddress(n identity.NodeID) (string, bool) {
 	addr, ok := m.transportAddress(n)
 	if host := m.hostOf(n); ok && m.cfg.verifiesPeers() && host != "" && withoutPort(addr) != host {

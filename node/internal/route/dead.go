@@ -173,7 +173,7 @@ func (r *Router) forwardDeadCommand(ctx context.Context, to leaderAddr, o query.
 // deadStepTime limits how long one request counts dead letters or filters them by error. The response then has a cursor for continuing.
 const deadStepTime = 500 * time.Millisecond
 
-// CountDead implements api.Queries. It asks one partition after another, and skips those that cannot answer now.
+// CountDead counts a group's dead letters. It asks one partition after another, and skips those that cannot answer now.
 func (r *Router) CountDead(ctx context.Context, q query.DeadLetterQuery) (*waystationv1.CountDeadLettersResponse, error) {
 	if q.Repo != "" {
 		q.Cursor = cmp.Or(q.Cursor, strconv.Itoa(int(r.PartitionOf(ctx, q.Repo)))+".")

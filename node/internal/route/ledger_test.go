@@ -171,7 +171,7 @@ func TestLedgerHoldsExtraPacketsWithoutCredit(t *testing.T) {
 	check("expired", 0)
 }
 
-// Packets can be added to a lease that was already idle. These packets must also count against the ledger's size limit.
+// Each lease gets a further packet after all its earlier ones were settled. Those packets too must be forgotten once the limit is reached.
 func TestLedgerForgetsLeasesThatGrew(t *testing.T) {
 	var b leaseLedger
 	b.init()

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// The packets are so large that two of them fit into one frame only while they are compressed.
+// Two large packets would fit into one frame only while compressed. The node must still limit a forwarded frame by their full size.
 func TestPackedPacketsAreForwardedAsTheyAreOnceEveryNodeAcceptsThem(t *testing.T) {
 	for _, level := range []uint32{repository.LevelPacked - 1, repository.LevelPacked} {
 		withStubs(t, func(t *testing.T, c *stubCluster) {

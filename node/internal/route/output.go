@@ -22,7 +22,7 @@ func (r *Router) WriteOutput(ctx context.Context, w query.OutputWrite) (*waystat
 	return resp, orOutputLevel(err)
 }
 
-// ReadOutput implements api.Queries. If the leader changes during the wait, the wait continues at the new leader.
+// ReadOutput waits for a packet's live output at its partition's leader. If the leader changes, the wait continues at the new leader.
 func (r *Router) ReadOutput(ctx context.Context, q query.OutputQuery) (x *waystationv1.ReadOutputResponse, err error) {
 	if time.Duration(q.WaitMs)*time.Millisecond > time.Minute {
 		return r.delivery.ReadOutput(ctx, q) // the local service returns the refusal for a wait that is too long
@@ -49,7 +49,7 @@ func (r *Router) outputAt(ctx context.Context, q query.OutputQuery) (*waystation
 	return resp, orOutputLevel(err)
 }
 
-// orOutputLevel returns a permanent refusal if the leader is too old for live output. Otherwise the client would retry until the leader is updated.
+// orOutputLevel makes the error permanent if the leader is too old for live output. Otherwise the client would retry until the leader is updated.
 func orOutputLevel(err error) error {
 	if errors.Is(err, refusedOlderLeader) {
 		return query.RefusedOutputLevel

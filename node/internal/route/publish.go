@@ -83,8 +83,8 @@ func (r *Router) routeFrame(t *leaderTable, f *actors.Frame, sink actors.Sink) {
 	r.finishFrame(f, sink, kept, indexes, refused)
 }
 
-// peersAcceptPacked reports whether every node accepts packed packets. A link cannot ask its peer, because the link
-// fills frames before it has a stream.
+// peersAcceptPacked reports whether every node accepts compressed packets. It uses the cluster's feature level instead of asking the
+// receiving node, because frames are built before the stream to that node is open.
 func (r *Router) peersAcceptPacked() bool { return r.cluster.FeatureLevel() >= repository.LevelPacked }
 
 // routePacket returns either the link to forward a packet over, or a refusal. Both are nil if the

@@ -52,7 +52,7 @@ func forwardsAs[T any](c *stubCluster, leader *stubNode, reply any, want T, call
 	c.lead("a", "b", "c")
 }
 
-// forwardsRead is like the helper forwards, but expects the response that a single node would build from the same reply.
+// forwardsRead checks that a read goes to the leader, and that the response equals the one that a single node builds from the same reply.
 func forwardsRead(c *stubCluster, leader *stubNode, reply any, call func(reads) ([]byte, error), args ...any) {
 	c.t.Helper()
 	single := &stubNode{}

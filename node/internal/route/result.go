@@ -14,8 +14,7 @@ import (
 // minResultRetryDelay is the minimum delay before a waiting call is retried after its leader was lost.
 const minResultRetryDelay = 20 * time.Millisecond
 
-// Result implements api.Queries. If the leader is lost during the wait, the wait continues at the
-// next leader.
+// Result waits for a packet's result at its partition's leader. If the leader is lost, the wait continues at the next leader.
 func (r *Router) Result(ctx context.Context, q query.ResultQuery) (x *waystationv1.PacketResult, err error) {
 	if r.table.Load().allLocal || time.Duration(q.WaitMs)*time.Millisecond > time.Minute {
 		return r.delivery.Result(ctx, q) // it also refuses a wait that is too long

@@ -41,9 +41,9 @@ type Service struct {
 	workRule *access.Rule
 }
 
-// Register adds the public calls to s, where they serve only the local partitions. It returns the router's methods of
-// peerv1.PeerServer. These calls are never forwarded, so s must serve only other nodes. The last two arguments are
-// passed to api.NewCalls. The Health should not report a drain while the node still leads partitions.
+// Register adds the public API to s, for requests that other nodes forward. These calls serve only the local partitions and are never
+// forwarded again, so clients must not use s. The Health should not report a drain while the node still leads partitions. The result has
+// the router's methods of peerv1.PeerServer.
 func (r *Router) Register(s grpc.ServiceRegistrar, cluster api.Cluster, health *api.Health) *Service {
 	calls := api.NewCalls(r.relay, r.delivery, cluster, health, r.cfg.Limits)
 	calls.ServePeers(r.cfg.Namespaces)

@@ -405,8 +405,8 @@ func filled[T any]() (v T) {
 	return v
 }
 
-// filledSettlement returns a settlement without next packets, because reflect.DeepEqual would compare protobuf's internal
-// caches. TestNextStep in package server tests the forwarding of next packets.
+// filledSettlement returns a settlement with all fields set except Next. That field holds protobuf messages, whose internal caches would
+// break reflect.DeepEqual. TestNextStep in package server covers it.
 func filledSettlement() delivery.Settlement {
 	s := filled[delivery.Settlement]()
 	s.Next = nil

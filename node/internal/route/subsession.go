@@ -257,7 +257,7 @@ func (x *subSession) sendLoop(st grpc.ClientStream, broken <-chan struct{}, canc
 	}
 }
 
-// maxSettlementBytes limits the total size of the results and next packets in one request. It is well below the receiver's limit.
+// maxSettlementBytes limits the total size of the results and follow-up packets in one request. It is well below the receiver's limit.
 const maxSettlementBytes = 16 << 20
 
 // sendInParts sends q. If the settlements are too large for one request, it sends the first settlements in separate requests.

@@ -10,7 +10,7 @@ import (
 	"github.com/waystation/waystation/node/internal/admin"
 )
 
-// accessHost implements access.Cluster for the gate, which is created before the node.
+// accessHost gives access control its view of the cluster. Access control starts before the node is open, so the fields are set later.
 type accessHost struct {
 	*admin.Access                      // assigned later, before the gate starts
 	opened        atomic.Pointer[node] // set once the node has opened meta

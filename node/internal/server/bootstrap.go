@@ -170,8 +170,8 @@ func (bs *bootstrapper) close(m *member.Member) error {
 	return errors.Join(errs...)
 }
 
-// withMembership adds backup.MembershipHeader to the answers to /healthz. `restore --peers` reads
-// it, so that a node that has lost its disk does not restore a second cluster.
+// withMembership adds a header to /healthz that says whether this node belongs to a cluster. `restore --peers` reads it, so that a node
+// that has lost its disk does not restore a second cluster beside a running one.
 func (bs *bootstrapper) withMembership(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/healthz" {

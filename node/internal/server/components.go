@@ -93,7 +93,7 @@ func (n *node) createCluster(ctx context.Context, b *member.Membership) {
 	}
 }
 
-// packShare converts the value of --compression to the function for actors.Config.PackShare.
+// packShare returns a function that says which fraction of the packets to compress under the current load, or nil to compress always.
 func (n *node) packShare() func() float64 {
 	if n.cfg.Compression == "always" {
 		return nil

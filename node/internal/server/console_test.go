@@ -151,7 +151,7 @@ func nodesAreShownAndDrained(t *testing.T, admin browser, asked, third *node) {
 	})
 	admin.want(asked, "POST /v1/nodes/third/drain", `{"undo":true}`, 200, "")
 	awaitNodes("the undo", func(_, third shownNode) bool { return !third.DrainRequested })
-	// Drain the stopped node again. Since the first drain was undone, the partitions have been waiting for this node to become a voter.
+	// Drain the stopped node again before removing it. Since the first drain was undone, the partitions have been waiting for it to become a voter.
 	admin.want(asked, "POST /v1/nodes/third/drain", "", 200, "")
 	admin.want(asked, "DELETE /v1/nodes/third", "", 200, "")
 	await(t, "the removal", func() bool {
@@ -172,7 +172,7 @@ func TestSessionOutlastsARestartAndAnotherClustersSignIn(t *testing.T) {
 	b.want(start(t, one.n.dir), "GET /v1/session", "", 200, `"key":"ada"`)
 }
 
-// The expected operations are taken from everyCall, which TestEveryCallWithEveryPermission verifies against the node.
+// For each permission, the console's session must list exactly the allowed routes. The table everyCall says which these are.
 func TestSessionListsTheOperationsThatAreAllowed(t *testing.T) {
 	t.Parallel()
 	key := apikey.New()
@@ -223,7 +223,7 @@ func TestConsoleCanBeTurnedOff(t *testing.T) {
 	browser{t, testkit.Must(cookiejar.New(nil))}.want(root.n, "GET /v1/groups", "", 404, "--console=false")
 }
 
-// A browser must never execute content from a sender or a worker.
+// A sender and a worker store HTML. No route may serve it as text/html, because a browser would run its scripts.
 func TestContentsAreNeverServedUnderTheirOwnType(t *testing.T) {
 	t.Parallel()
 	const markup = "<html><script>alert(1)</script>"

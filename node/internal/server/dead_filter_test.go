@@ -103,7 +103,7 @@ func TestNamedDeadLetters(t *testing.T) {
 			`{"letters":[{"sequence":1}]}`:                               "letters[0]",
 			`{"letters":[{"repo_id":"a","sequence":1}],"repo_id":"b"}`:   "cannot be combined",
 
-			// An older node forwards these reasons when a request has a filter that the node does not know.
+			// The prefix + marks a request with newer filters. Without those filters, an older node has dropped them, and the request must be refused.
 			`{"reason":"+"}`:         "must be attempts",
 			`{"reason":"+rejected"}`: "must be attempts",
 		} {
@@ -117,7 +117,8 @@ func TestNamedDeadLetters(t *testing.T) {
 	})
 }
 
-// The cursor contains the end of the counted time range. That time was read from the clock of the node that began the count.
+// A count ends at a time from another node's clock, which may be ahead. The leader must wait for that time, or a discard up to it would hit
+// uncounted dead letters.
 func TestCountWaitsUntilTheLeadersClockHasPassedItsEnd(t *testing.T) {
 	t.Parallel()
 	withTimedFixture(t, func(t *testing.T, f *fixture) {

@@ -67,7 +67,7 @@ func TestSettlementsCorrectTheCostAndHoldTheGroup(t *testing.T) {
 	})
 }
 
-// The limit is set while the worker is connected. The worker must get no more packets than its concurrency, so a pull must find the remaining packets.
+// The group gets a limit while a worker with credit 32 and concurrency 2 is connected. From then on the worker may hold only 2 packets.
 func TestConcurrencyCapsTheCreditUnderALimit(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {

@@ -108,7 +108,7 @@ func TestLongLossyLinksCauseNoElection(t *testing.T) {
 	})
 }
 
-// The times are on the fake clock, so they do not depend on the machine.
+// The leader's zone is cut off. Publishing must work again within 3 s of the fake clock.
 func TestReceiptsResumeSoonAfterAZoneIsCutOff(t *testing.T) {
 	withFarCluster(t, 6, wan.Link{RoundTrip: 80 * time.Millisecond}, func(t *testing.T, c *farCluster) {
 		lost := c.leader() % 3
@@ -163,7 +163,7 @@ func TestBrokenLinkIsBypassed(t *testing.T) {
 	})
 }
 
-// The leader reaches follower A by a detour through follower B. The direct link to A recovers, and then the link to B breaks.
+// The leader's link to follower A breaks, so it reaches A through follower B. Then that link recovers, and the link to B breaks.
 func TestSilentDetourIsLeftForAMendedLink(t *testing.T) {
 	withFarCluster(t, 3, wan.Link{RoundTrip: 80 * time.Millisecond}, func(t *testing.T, c *farCluster) {
 		leader := c.leader()

@@ -77,8 +77,8 @@ func (x *eraseCase) resendAtAPosition() {
 func TestConfirmedEraseHasLeftNothing(t *testing.T) {
 	t.Parallel()
 	const newest = `{"newest_by":"meta:branch"}`
-	// The step "early" runs more than a dedup window before the erase. An erase also cleans the files of other packets
-	// that have no records, so the cases without records come first.
+	// Each case's step "early" runs so long before the erase that the node forgets the packet's id. Erasing any packet also removes such
+	// forgotten packets from the files. So those cases come first, where no earlier erase can hide a failure.
 	table := []struct {
 		name                 string
 		early, before, after func(x *eraseCase)

@@ -73,10 +73,9 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	return list
 }
 
-// strain counts for how many minutes in a row the node has had too little headroom, and for how many it has used too much memory.
+// strain counts for how many minutes in a row the node has been near its capacity, and for how many it has used too much memory.
 type strain struct{ busyMinutes, largeMinutes atomic.Int64 }
 
-// watchStrain updates n.strain until ctx ends.
 func (n *node) watchStrain(ctx context.Context, in *instance) {
 	system, ownsProcess := host.ThisSystem(), in.hooks.HeapLimit == 0 && in.hooks.OnEmbeddedReady == nil
 	meter := usage.NewCollector(usage.Config{System: system, CPUTime: host.CPUTime, Work: n.engine.Work})

@@ -199,7 +199,7 @@ func TestEachCauseOfAStuckRepositoryIsFoundAndMendedThroughAnyNode(t *testing.T)
 	})
 }
 
-// The stuck lane must be found even though many ready lanes and many delayed lanes precede it in the ready index.
+// Two repositories are stuck, among 400 that are only ready or delayed. The findings must name those two.
 func TestAStuckRepositoryIsFoundBehindManyThatWait(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		c := team{fixture: f}

@@ -35,8 +35,8 @@ func stateFormatOf(level uint32) int {
 	return storage.StateFormat + 1 + int(level) - meta.FeatureCorrected
 }
 
-// markAtStart marks the data folder for the feature level. This is needed if the node is about to create a cluster, or
-// has missed a rise of the level. If marking fails, for example on a full disk, Admin.Reconcile tries again.
+// markAtStart records the feature level in the data folder, so that older versions refuse to open it. This matters if the node is about to
+// create a cluster, or was down when the level rose. If it fails, for example on a full disk, Admin.Reconcile tries again.
 func (n *node) markAtStart(founder bool) {
 	level := n.meta.View().Cluster.FeatureLevel
 	if founder && n.stores.id.Boot == 1 {

@@ -23,7 +23,7 @@ func servedGroups(m *repository.View) (text string) {
 	return strings.TrimSpace(text)
 }
 
-// The test stores a change only in meta. This simulates a node that failed before it could update the partitions.
+// The test changes groups only in meta, like a node that failed before it told the partitions. The partitions must follow anyway.
 func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		served := func(want string) {

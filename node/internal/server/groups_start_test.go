@@ -79,8 +79,8 @@ func TestGroupStartsAtATime(t *testing.T) {
 	}
 }
 
-// An older node would stop if it read a group with a start time or a worker rate. So these settings are refused
-// while an older node is a member, and an older node cannot join once a group uses them.
+// An older node would crash on a group with a start time or a worker rate. So these settings are refused while an older node is a member,
+// and an older node cannot join once a group uses them.
 func TestNewSettingsWaitForOlderNodes(t *testing.T) {
 	t.Parallel()
 	for field, settings := range map[string]*waystationv1.GroupSettings{

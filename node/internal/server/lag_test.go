@@ -68,8 +68,8 @@ func (c stalledConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// wantAnswers sends the requests concurrently. If the first argument is true, it repeats each request while the answer
-// is 503, and then expects request.want. Otherwise it expects 503.
+// wantAnswers sends the requests concurrently. With resend, it repeats each request while the status is 503, and then expects the request's
+// wanted status. Without resend, it expects 503.
 func (f *fixture) wantAnswers(resend bool, requests ...request) {
 	var all sync.WaitGroup
 	for _, q := range requests {
@@ -189,7 +189,7 @@ func TestWorkerOfARecreatedGroupIsNotToldThatItWasDeleted(t *testing.T) {
 	})
 }
 
-// The leading node's replica of meta is being replaced. So that node's partition learns of the new group earlier than that node's copy of meta.
+// A partition's leader is rebuilding its replica of meta, and so does not know a new group yet. It must not answer that the group is missing.
 func TestLeaderThatLagsDoesNotSayThatAGroupIsMissing(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		at := slices.IndexFunc(nodes, func(f *fixture) bool { term, _ := f.meta.Leading(); return term == 0 && len(f.led()) > 0 })

@@ -75,7 +75,7 @@ const (
 	oneAtOnce = `,"limits":{"requests":1}`
 )
 
-// beginWait calls the tool "take", and returns once that call is waiting for work. h's key must be limited to one request at a time.
+// beginWait calls the tool "take", and returns once it waits. h's key must allow one request at a time: a refused second request shows the wait.
 func (h keyHolder) beginWait(ctx context.Context) <-chan string {
 	answer := make(chan string, 1)
 	go func() { answer <- h.tool(ctx, "take", takeLater) }()

@@ -52,7 +52,7 @@ func (h keyHolder) wantHead(repo string, want uint64) {
 
 const doneWithNext = `"outcome":"DONE","next":[{"kind":"summary"}]`
 
-// The second node hosts no voter, so it forwards every request to the first node.
+// The cases use a second node that hosts no voter, so every settlement with follow-up packets is forwarded to the first node.
 func TestNextStep(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))
@@ -172,7 +172,7 @@ func nextInAFullBacklog(t *testing.T, h keyHolder) {
 	h.wantHead("r", 5)
 }
 
-// The leader is killed. One settlement is sent to both the old and the new leader. Another settlement is sent only to the new leader.
+// Settlements with follow-up packets are repeated after the leader is killed. Each follow-up packet must be published only once.
 func TestNextStepAcrossAKilledLeader(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)

@@ -242,7 +242,7 @@ func (n *node) stop(ctx context.Context) error {
 	}
 	n.tasks.Wait()
 	if n.engine != nil {
-		// Wait for the engine even if ctx has already expired, because the stores can be closed only after the engine has stopped.
+		// Give the raft engine at least a second even if ctx has expired, because the stores can be closed only after the engine has stopped.
 		deadline, _ := ctx.Deadline()
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(time.Until(deadline), time.Second))
 		defer cancel()
@@ -253,7 +253,7 @@ func (n *node) stop(ctx context.Context) error {
 	return errors.Join(append(errs, n.stores.close())...)
 }
 
-// reconcileLoop runs a pass whenever meta or a leadership changes. Each pass updates the partitions that this node leads, so that they match meta.
+// reconcileLoop applies meta's settings and groups to the partitions that this node leads: regularly, and when meta or a leader changes.
 func (n *node) reconcileLoop(ctx context.Context) {
 	problem := ""
 	cadence.Repeat(ctx, admin.ReconcileInterval, n.changed, func() {

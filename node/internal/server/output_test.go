@@ -115,7 +115,7 @@ func outputMarksAttempts(t *testing.T, c *outputCase) {
 	}
 }
 
-// The output of a failed attempt must not be shown as the output of the successful attempt.
+// The first attempt writes output and fails, and the second succeeds without output. The reader must be told that a new attempt has begun.
 func outputOfSilentAttempt(t *testing.T, c *outputCase) {
 	r := c.begin("first")
 	c.w.settle(`"outcome":"retry"`)
@@ -278,7 +278,7 @@ func TestLiveOutputContinuesAfterADrain(t *testing.T) {
 	c.nodes[0].follow(c.path, "Last-Event-ID", r.lastID).wantOutput(len("before"), "after")
 }
 
-// Writing live output does not raise the feature level. Cancelling a packet in one group raises the level, unless the request is refused.
+// The cluster's level is too low for live output, and writing output does not raise it. Cancelling in one group does, unless it is refused.
 func TestLiveOutputNeedsItsLevel(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)

@@ -130,7 +130,7 @@ func TestBacklogLimitCountsTheOriginalBytes(t *testing.T) {
 	testkit.Equal(t, "status", n.http("POST", "/v1/repos/acme/api/packets", file, nil), http.StatusTooManyRequests)
 }
 
-// If the node modifies a packet that the sender has packed, it must store the modified packet instead of the sender's bytes.
+// The sender compresses packets, and the node changes their repository name or id. It must store the changed packets, not the sender's bytes.
 func TestPacketsThatASenderPackedAreRenamedAndErased(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t))
@@ -189,7 +189,7 @@ func TestNothingIsCompressedBeforeTheUpgradeOrIfTurnedOff(t *testing.T) {
 	n.wantSource("ci", 3)
 }
 
-// The restore command of an earlier version accepts only backups whose format is storage.StateFormat.
+// An earlier version restores only backups in its own format. So backups must keep that format until the cluster is upgraded.
 func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)
@@ -211,7 +211,7 @@ func TestEarlierVersionsCanRestoreOnlyBackupsFromBeforeTheUpgrade(t *testing.T) 
 	testkit.Equal(t, "after", formats(), []uint32{storage.CombinedStateFormat, storage.CombinedStateFormat})
 }
 
-// The leader must read the fields of a stored, compressed packet in two cases: if a group is created after the packet, and if a group has a budget.
+// Packets are stored compressed. Their kind, metadata and cost must still apply, also to a group that is created after them.
 func TestGroupsSeeTheFieldsOfCompressedPackets(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t), func(c *config.Config) { c.Compression = "always" })

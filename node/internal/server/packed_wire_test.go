@@ -45,8 +45,8 @@ func metered(dial func(context.Context, string, string) (net.Conn, error), bytes
 	}
 }
 
-// The partition has one replica, and the clients connect to a different node. Without replication, contents travel
-// between the nodes only as forwarded packets and as deliveries.
+// The clients connect to a node that does not host the partition. Replication is off, so the bytes between the nodes are only forwarded
+// packets and deliveries.
 func TestContentIsCompressedOnEveryHopThatCan(t *testing.T) {
 	var betweenNodes, ofClient atomic.Int64
 	var content []byte
@@ -111,7 +111,7 @@ func TestNodeThatNeverCompressesStoresTheOriginalOfAPackedPacket(t *testing.T) {
 	}, func(in *instance) { in.cfg.Compression = "never" })
 }
 
-// firstDelivery receives one delivery with the generated gRPC client, which does not support packed packets.
+// firstDelivery receives one delivery with the generated gRPC client, which does not support the compression of packets.
 func firstDelivery(f *fixture, group string) *waystationv1.Delivery {
 	ctx, cancel := context.WithCancel(f.ctx)
 	defer cancel()

@@ -19,7 +19,6 @@ import (
 	"github.com/waystation/waystation/node/internal/route"
 )
 
-// routeService gives route.Service a second name, so that it can be embedded beside member.Service.
 type routeService = route.Service
 
 // peerService implements peerv1.PeerServer by embedding several services. Compilation fails if none of them implements a required method.
@@ -32,7 +31,7 @@ type peerService struct {
 	loanService
 }
 
-// loanService is the part of delivery.Service that other nodes call.
+// loanService answers other nodes that borrow a part of a group's rate limit, budget or limit on packets in flight.
 type loanService struct{ delivery *delivery.Service }
 
 // Borrow implements peerv1.PeerServer.
@@ -68,8 +67,8 @@ func (n *node) registerPeerServices(s *grpc.Server) {
 	peers.Register(keyChecker{s, n, access.NewRules()}, peerService{Service: n.member.Service(), routeService: n.peers, PeerService: n.admin.Peer, ToolWaits: &n.toolWaits, loanService: loanService{n.delivery}})
 }
 
-// keyChecker registers the peer service, and checks the client's key again in each forwarded call. The check
-// applies to methods with the proto option permission_of. The forwarding node must use api.Forwarding.
+// keyChecker registers the peer service, and checks the client's key again in each forwarded call that needs a permission. The forwarding
+// node must pass the key's id along, by using api.Forwarding.
 type keyChecker struct {
 	server grpc.ServiceRegistrar
 	node   *node

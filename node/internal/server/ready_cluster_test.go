@@ -188,7 +188,7 @@ func TestNodesStayReadyAndStartBesideALeaderlessPartition(t *testing.T) {
 	}, withOneCopy)
 }
 
-// The group must not become active while a partition is down, because that partition would skip packets sent before it learns of the group.
+// A group starts at "latest" while a partition is down. It must stay inactive, or it would miss packets sent before that partition learns of it.
 func TestGroupThatStartsLatestWaitsForEveryPartition(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		slices.SortFunc(nodes, func(a, b *fixture) int { return len(b.led()) - len(a.led()) })

@@ -25,12 +25,12 @@ const (
 	// expected. The estimate can be too high because the size of the dead letters in the spill is
 	// unknown.
 	reclaimPause = 10 * time.Minute
-	// forgottenBytes estimates the disk space of one unordered packet's deleted records. That space stays in use until a compaction.
+	// forgottenBytes estimates the disk space that one unordered packet's deleted records still occupy until a compaction.
 	forgottenBytes = 400
 )
 
-// spillReclaimer frees the disk space that settled payloads and forgotten unordered packets still occupy in the state.
-// Pebble frees such space only when more data is written, but writing may stop after a backlog or on a full disk.
+// spillReclaimer compacts the Pebble database to free the space of deleted payloads and deleted unordered packets. Pebble itself frees such
+// space only when more data is written, but writing may stop after a backlog or on a full disk.
 type spillReclaimer struct {
 	state      *storage.State
 	partitions []*actors.Partition
@@ -153,8 +153,8 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 	return nil
 }
 
-// reclaimForgotten estimates the space that forgotten unordered packets occupy, and compacts the partition if that is at least an
-// eighth of its space. The real fraction is higher, because tombstones and copies in several Pebble levels take additional space.
+// reclaimForgotten compacts a partition if deleted unordered packets occupy an estimated eighth or more of its space. The real fraction is
+// higher, because tombstones and copies in several Pebble levels take additional space.
 func (r *spillReclaimer) reclaimForgotten(ctx context.Context, p *actors.Partition, diskFull bool) error {
 	n := repository.Read(p, (*repository.View).Forgotten)
 	if n < r.forgotten[p.ID()] { // the count decreases when a snapshot replaces the state

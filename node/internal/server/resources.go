@@ -44,8 +44,8 @@ const localBeatsPerBeat = 5
 // cost the followers less than proposals from each of three nodes.
 const localBeatsPerSoleLeaderBeat = 3
 
-// farBeat is the interval between the entries of a partition whose majority is far. It applies regardless of --linger.
-// Without it, a burst would reach the limit on entries in flight, and later packets would wait for a whole round trip.
+// farBeat is the minimum time between two raft entries of a partition that needs a distant node for its majority, regardless of --linger.
+// Without it, a burst would use up the allowed unacknowledged entries, and later packets would wait for a whole round trip.
 const farBeat = 3 * time.Millisecond
 
 // heap returns the memory for Go's heap. With cgo the stores allocate outside of it, so their share
@@ -154,7 +154,7 @@ func (p resourcePlan) grpcConnections() int { return p.connections(16, 256, 12) 
 func (p resourcePlan) httpConnections() int { return p.connections(32, 256, 5) }
 func (p resourcePlan) peerConnections() int { return p.connections(256, 64, 1) }
 
-// spareStrangers returns edge.Config.SpareStrangers for the HTTP port. The value lets one address use at most half of the port's connections.
+// spareStrangers returns how many unauthenticated HTTP connections may exceed the per-address limit. One address gets at most half of the port.
 func (p resourcePlan) spareStrangers() int {
 	return min(p.httpConnections()/2, 2048) - edge.MaxStrangersPerAddress
 }

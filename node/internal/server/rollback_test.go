@@ -84,8 +84,8 @@ func inFlight(n *node) *waystationv1.Receipt {
 	return resp.GetReceipt()
 }
 
-// goOnFromCopy stops the first two nodes. It then starts the second node from a copy of its folder, and restarts
-// the third node, which must already be stopped.
+// goOnFromCopy stops the first two nodes. It then starts the second node from an old copy of its folder, and restarts the third node, which
+// must already be stopped.
 func goOnFromCopy(t *testing.T, nodes [3]*node, photo string) (second, third *node) {
 	t.Helper()
 	for _, n := range nodes[:2] {

@@ -43,8 +43,8 @@ func (r routingView) Nodes() (others []route.Node) {
 	return others
 }
 
-// protobufAddress returns the HTTP address under which a node is listed in the routes that clients receive. It returns
-// "" if the node runs another version, because older versions do not accept protobuf over HTTP.
+// protobufAddress returns the HTTP address to which clients may publish protobuf directly. It returns "" if the node runs another version,
+// because that version may not accept protobuf over HTTP.
 func protobufAddress(n meta.Node) string {
 	if n.Version != config.Version() {
 		return ""

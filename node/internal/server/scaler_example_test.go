@@ -223,7 +223,7 @@ func TestExampleScalesFromZeroThroughEveryNode(t *testing.T) {
 	}
 }
 
-// KEDA before 2.20 shares one connection among all triggers with the same scalerAddress, and never closes that connection.
+// KEDA before 2.20 reuses one connection, with its TLS settings, for all triggers with the same address. So our example needs a unique address.
 func TestExampleSharesNoConnectionAndRefusalsNameTheSharedOne(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)

@@ -131,7 +131,7 @@ func (in *instance) run(ctx context.Context) error {
 		in.servers.stopNow()
 		return err
 	}
-	// Start watching the files now, because joining a cluster can take a long time. Watching continues until the node has drained.
+	// Start watching the certificate and key files now, because joining a cluster can take a long time. Continue until the node has drained.
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
 	tasks.Go(func() { watchFiles(watching, in.security.polls, in.hooks.Reload, in.logger) })

@@ -139,7 +139,7 @@ func TestDrainingNodeWaitsForASplitStream(t *testing.T) {
 	testkit.Prints(t, "result and end", "OK UNAVAILABLE", w.settle(d), w.end())
 }
 
-// The worker must be able to settle through another node, because a load balancer sends no requests to a draining node.
+// A worker's node drains, so a load balancer would send it no more requests. The worker must be able to settle through another node.
 func TestWorkerOfADrainingNodeSettlesThroughAnotherNode(t *testing.T) {
 	t.Parallel()
 	first := start(t, dataDir(t))
@@ -154,7 +154,7 @@ func TestWorkerOfADrainingNodeSettlesThroughAnotherNode(t *testing.T) {
 	testkit.Prints(t, "result and end", "OK UNAVAILABLE", w.settle(d), w.end())
 }
 
-// The test waits for a second worker's lease to expire. Without renewals, the first worker's lease would have expired by then too.
+// Two workers fall silent, with stall limits of an hour and of 2 s. The node must renew the first worker's lease, and let the second expire.
 func TestNodeRenewsTheLeasesOfAStalledWorker(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {

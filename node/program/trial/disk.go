@@ -22,8 +22,8 @@ import (
 // Network replaces the network between nodes.
 type Network = server.Network
 
-// Run is like server.Run, but keeps the data folder on the disk d. If n is nil, the node uses the real network. A
-// process that runs several nodes sets heapLimit, in bytes. If heapLimit is 0, the node's own limit applies.
+// Run runs a node until ctx ends, with its data folder on the simulated disk d. If n is nil, the node uses the real network. A process that
+// runs several nodes sets heapLimit, in bytes. If heapLimit is 0, the node's own limit applies.
 func Run(ctx context.Context, cfg config.Config, d *Disk, n *Network, heapLimit int64, stdout io.Writer, logger *slog.Logger) error {
 	return server.Run(ctx, cfg, stdout, logger, server.Hooks{Disk: d.slow, Network: n, HeapLimit: heapLimit})
 }

@@ -11,7 +11,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// Unimplemented supplies the missing methods of peerv1.PeerServer to a struct that embeds it.
+// Unimplemented answers every peer method with "unimplemented". A struct that embeds it needs to supply only some of the methods.
 type Unimplemented struct{ peerv1.UnimplementedPeerServer }
 
 // option returns the value of a method's option, or "".

@@ -15,8 +15,8 @@ import (
 // resolveTimeout limits the lookups for one publish frame. The frame's stream waits meanwhile.
 const resolveTimeout = time.Second
 
-// Relay wraps r, so that packets may use any spelling of a repository's name. The result implements api.Resolver,
-// which api.Calls uses to resolve the name when a call concerns a single repository.
+// Relay wraps r, so that packets may use any Unicode spelling of a repository's name. The result also implements api.Resolver, which
+// resolves the name in the other calls about one repository.
 func (n *Names) Relay(r api.RoutedRelay) api.RoutedRelay { return &resolvingRelay{r, n} }
 
 type resolvingRelay struct {

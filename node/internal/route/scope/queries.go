@@ -55,7 +55,7 @@ func (d Delivery) AwaitPacket(ctx context.Context, repo string, seq repository.S
 	return d.queries.AwaitPacket(ctx, repo, seq, wait)
 }
 
-// RepositoryIn implements api.LocalReads. Outside the default namespace, it adds --namespace to each suggested command.
+// RepositoryIn describes a repository and its groups. Outside the default namespace, it adds --namespace to each suggested command.
 func (d Delivery) RepositoryIn(ctx context.Context, repo, group string) (info *waystationv1.GetRepositoryResponse, err error) {
 	if err = qualifyOptionalGroup(ctx, &repo, &group); err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (d Delivery) WriteOutput(ctx context.Context, w query.OutputWrite) (*waysta
 	return d.queries.WriteOutput(ctx, w)
 }
 
-// qualifyLane replaces the plain names of a repository and a group by the stored ones.
+// qualifyLane adds the prefix of the request's namespace to the names of a repository and a group.
 func qualifyLane(ctx context.Context, repo, group *string) (err error) {
 	if *repo, err = Repository(ctx, *repo); err == nil {
 		*group, err = Group(ctx, *group)
@@ -140,7 +140,7 @@ func qualifyLane(ctx context.Context, repo, group *string) (err error) {
 	return err
 }
 
-// qualifyOptionalGroup is like qualifyLane, but the group's name may be empty.
+// qualifyOptionalGroup adds the prefix of the request's namespace to both names, but leaves an empty group name empty.
 func qualifyOptionalGroup(ctx context.Context, repo, group *string) (err error) {
 	if *group != "" {
 		return qualifyLane(ctx, repo, group)

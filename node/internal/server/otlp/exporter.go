@@ -71,7 +71,7 @@ func Open(c Config) (*Exporter, error) {
 	if !ok {
 		return nil, nil
 	}
-	// Replace the SDK's global error handler, because the default bypasses the logger and repeats the warnings of readSettings.
+	// Replace the SDK's global error handler. The default bypasses our logger, and repeats our own warnings about invalid variables.
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { c.Logger.Debug("OpenTelemetry", slog.Any("error", err)) }))
 	wire, err := otlptrace.New(context.Background(), newClient(&s, c.NoRetries))
 	if err != nil {
@@ -138,13 +138,13 @@ func (e *Exporter) Close() {
 	}
 	defer e.abandon()
 	defer time.AfterFunc(flushTimeout, e.abandon).Stop()
-	// Pass no deadline, because at a deadline Shutdown returns while its goroutine still waits for the collector.
+	// Pass no deadline: Shutdown would return at the deadline, but leave its goroutine running. The timer above aborts the export instead.
 	if err := e.provider.Shutdown(context.Background()); err != nil {
 		e.logger.Warn("stop exporting traces", slog.Any("error", err))
 	}
 }
 
-// boundedQueue drops and counts spans before the SDK's queue is full, because the SDK does not report the spans that it drops.
+// boundedQueue drops spans itself just before the SDK's queue is full, so that it can count them. The SDK would drop them silently.
 type boundedQueue struct {
 	sdktrace.SpanProcessor
 	e *Exporter

@@ -27,8 +27,8 @@ func (e *Exporter) Tracer(names namespace.Names) timing.Tracer {
 	return &tracer{e: e, spans: e.provider.Tracer("github.com/waystation/waystation/node"), names: names}
 }
 
-// tracer implements timing.Tracer. Each leader decides independently whether a packet is sampled. The decisions
-// agree, because a sampler reads only the packet's traceparent.
+// tracer records the spans of sampled packets. Each partition leader decides by itself whether a packet is sampled. All leaders decide
+// alike, because the decision depends only on the packet's traceparent.
 type tracer struct {
 	e     *Exporter
 	spans trace.Tracer
@@ -60,8 +60,8 @@ func (t *tracer) Follow(p *wire.Packet) *timing.Packet {
 	return traced(p, traceparent, false)
 }
 
-// Begin implements timing.Tracer. It starts a trace only while the queue is less than half full. Under overload there
-// are then fewer traces, but those traces are complete.
+// Begin may start a new trace for a packet. It does so only while the export queue is less than half full, which leaves room for the spans
+// of running traces. Under overload there are then fewer traces, but they are complete.
 func (t *tracer) Begin(p *wire.Packet) *timing.Packet {
 	id := newTraceID()
 	if !t.samples(context.Background(), id) || !t.hasRoom((t.e.settings.queue+1)/2) {
@@ -144,7 +144,7 @@ func isZero(a attribute.KeyValue) bool {
 	return a.Value == attribute.StringValue("") || a.Value == attribute.Int64Value(0) || a.Value == attribute.BoolValue(false)
 }
 
-// rootKey is the context key for the ids of a root span. The span must use these ids, because the packet already contains them.
+// rootKey is the context key that makes a root span use given trace and span ids. The packet's traceparent already names these ids.
 type rootKey struct{}
 
 // idGenerator implements sdktrace.IDGenerator.

@@ -7,16 +7,15 @@ import (
 	"time"
 )
 
-// Compression uses CPU time to save disk and network bytes. The compressed share decreases while the CPU is nearly
-// saturated and busier than the log writer, and increases otherwise. Under heavy load, the two utilizations
-// therefore become equal. The network and the followers' disks are not measured, because the leader's CPU is idle
-// when they are the bottleneck.
+// Compression spends CPU time to save disk and network bytes. The fraction of bytes that the node compresses falls while the CPU is nearly
+// saturated and busier than the log writer, and rises otherwise. Under heavy load, the two are therefore equally busy. The network and the
+// followers' disks need no measuring: if they are the bottleneck, the leader's CPU is idle, so the fraction rises anyway.
 const (
 	packInterval = 100 * time.Millisecond
 	packStep     = 1.0 / 8
 	busyCPU      = 0.7
-	// If the log is fuller than the ratio fullLog, disk space matters more than CPU. A backlog is then growing, and copying
-	// it to the state would soon cost more than compressing it.
+	// Above this fill ratio of the raft log, disk space matters more than CPU. A backlog is then growing, and a full log must copy it into
+	// the database, which costs more than compressing it.
 	fullLog = 0.5
 )
 
@@ -31,7 +30,7 @@ type PackShare struct {
 	last sample
 }
 
-// NewPackShare returns a PackShare whose initial share is 1. Pass cluster.Engine.LogFill as logFill.
+// NewPackShare returns a PackShare that starts by compressing everything. logFill returns how full the raft log is, from 0 to 1.
 func NewPackShare(cfg Config, logFill func() float64) *PackShare {
 	meter := NewCollector(cfg)
 	return &PackShare{meter: meter, logFill: logFill, last: meter.window.newer}
