@@ -34,9 +34,10 @@ const (
 	pacerIdleTime = time.Second
 )
 
-// The pacer compares receipts with their usual peak latency. If that baseline included the backlog's own delay, the baseline and the rate
-// would raise each other. So a probe at the start of each probeInterval slows the backlog to its lowest rate for probeTime. While a backlog
-// is delivered, the baseline is measured only in probes, after the first probeSettleTime.
+// The pacer compares each receipt's latency with a baseline: the usual peak latency. The baseline must not include
+// delays that the backlog causes. Otherwise the baseline and the rate would raise each other. So each probeInterval
+// starts with a probe, which slows the backlog to its lowest rate for the time probeTime. While a backlog is delivered,
+// the baseline is measured only during probes. The start of each probe (probeSettleTime) is ignored.
 const (
 	probeInterval   = 5 * time.Second
 	probeTime       = 700 * time.Millisecond

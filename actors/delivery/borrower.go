@@ -12,23 +12,23 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// borrower obtains this partition's share (its part) of a group's cluster-wide limits, during one term. It borrows the share from the
-// group's home, the partition that divides the limits. Only groups that have had a limit or a hold have a borrower.
+// borrower obtains this partition's share of a group's cluster-wide limits, during one term. One partition, the group's "home",
+// divides the limits and lends the shares. A group has a borrower only if it has had a limit or a hold.
 //
 // How a limited group gets a packet:
 //
-//  1. A session with credit picks a lane, and reserves share for the grant (session_limits.go). If the partition
-//     has enough share, the remaining steps are skipped.
-//  2. Otherwise the lane waits, and the group's window is blocked: it shows no lanes, so the sessions sleep.
-//     A lane of another priority replaces it if that priority has the turn (borrower_turns.go).
-//  3. run sends the need to the leader of the group's home (borrower_call.go), where the lender queues it
+//  1. A session with credit picks a lane, and reserves a part of the share for the grant (session_limits.go). If the partition has
+//     borrowed enough, the remaining steps are skipped.
+//  2. Otherwise the lane waits, and the group's window is blocked: it shows no lanes, so the sessions sleep. If it is another
+//     priority's turn, a lane of that priority replaces the waiting lane (borrower_turns.go).
+//  3. The method run sends a request to the leader of the group's home (borrower_call.go). There the lender queues the request
 //     (lender.go). The call stays open until the lender's answer changes.
-//  4. The lender lowers the caps of the other partitions, which give back their unused share. It then lends
-//     that share, and answers.
-//  5. run applies the loan, and opens the window. The lane that waited is picked first.
+//  4. The lender lowers the amount that the other partitions may keep, so they return their unused share. The lender then lends that
+//     share, and answers.
+//  5. The method run applies the loan, and opens the window. The lane that waited is picked first.
 //
-// The goroutine runs only while the partition has share or wants some. Every step is derived from the
-// applied state, so after a lost message or a change of leader the next step repairs the loan.
+// The goroutine runs only while the partition has or wants a share. Every step is derived from the applied state. So after a lost
+// message or a change of leader, the next step repairs the loan.
 type borrower struct {
 	pl      *partitionLeader
 	group   repository.GroupID
@@ -47,9 +47,9 @@ type borrower struct {
 }
 
 const (
-	// verdictWait is how long sessions keep their credit for waiting lanes while the partition that lends the limits has not answered.
+	// verdictWait limits how long sessions keep credit for waiting lanes while the lender's answer is outstanding.
 	verdictWait = time.Second
-	// recheckHead is how often the cost of a lane's first packet is read again while a limit delays it, because it may be cancelled.
+	// recheckHead is how often a delayed lane rereads the cost of its first packet, because that packet may have been cancelled.
 	recheckHead = time.Second
 )
 

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// pollWait is how long the lending partition keeps a call open while its answer is unchanged. The caller waits for callTimeout.
+	// pollWait is how long the lending partition keeps a call open while its answer is unchanged. callTimeout is the caller's limit.
 	pollWait    = 2 * time.Second
 	callTimeout = pollWait + time.Second
 	// repeatDelay is the minimum time between two identical requests. A request is repeated after an error, and also while only one of the

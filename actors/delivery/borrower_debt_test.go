@@ -8,8 +8,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Packets cost more than their senders estimated, and the handlers report the real cost. Once the reports use up the budget, all partitions
-// must stop delivering. Each handler may start one more packet before its report takes effect.
+// Packets cost more than their senders estimated, and the handlers report the real cost. Once the reported costs exhaust the budget, all
+// partitions must stop delivering. Each handler may start one more packet before its report takes effect.
 func TestReportedCostStopsAllPartitions(t *testing.T) {
 	const minutes = 3
 	for _, c := range []struct {

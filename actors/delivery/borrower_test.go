@@ -257,7 +257,7 @@ func TestPullWithoutWaitGetsItsPacket(t *testing.T) {
 	}
 }
 
-// One partition has borrowed the group's whole rate limit when its leader changes. The new leader must return it for others to use.
+// One partition has borrowed the group's whole rate limit when its leader changes. The new leader must return the loan to the lender.
 func TestNewLeaderGivesBackShare(t *testing.T) {
 	withLimits(t, time.Millisecond, perMinute(10), func(t *testing.T, d *deliveryHarness) {
 		w, first := d.open(SessionConfig{Credit: 10}), d.reposIn(3, 1)[0]

@@ -8,7 +8,7 @@ import (
 )
 
 // chooseWaiting chooses the lane that goes first when the group's limits allow a grant. A lane that no connected worker can take loses that
-// place. The results say whether the choice has changed, and whether any lane is ready apart from the limits.
+// place. The results say whether the choice has changed, and whether any lane would be ready without the limits.
 func (b *borrower) chooseWaiting() (changed, ready bool) {
 	pl := b.pl
 	var fronts lease.Fronts

@@ -143,7 +143,7 @@ func TestLaneThatNeedsNoShareLeavesWhenItHasTheTurn(t *testing.T) {
 	})
 }
 
-// A grant needs both rate and the only in-flight slot. If two partitions have each borrowed one of the two, they must not deadlock.
+// A grant needs a share of the rate limit and the only in-flight slot. Two partitions that have borrowed one each must not deadlock.
 func TestWaitingPartitionsDoNotKeepEachOthersShare(t *testing.T) {
 	for before := range 8 {
 		withLimits(t, time.Millisecond, func(c *repository.GroupConfig) {

@@ -161,8 +161,8 @@ func (l *openLease) resume(first repository.Seq, holds *leaseHolds) {
 	s.mu.Unlock()
 }
 
-// refundable returns how many unstarted packets a settlement may refund to the group's limits. It returns 0 until this leader has seen a
-// limit in force, because only that shows that the feature level supports refunds.
+// refundable returns how many unstarted packets a settlement may refund to the group's limits. Refunds need a certain feature level. A
+// limit in force proves that level, so refundable returns 0 until this leader has seen such a limit.
 func (l *openLease) refundable(unstarted uint32) uint32 {
 	if unstarted > 0 && l.leader.hasCharged.Load() {
 		return unstarted

@@ -30,7 +30,7 @@ type leaseTiming struct {
 	traced    map[repository.Seq]*timing.Packet
 }
 
-// inheritedTraceparent returns the settled packet's traceparent, which its next packets inherit. It returns "" if tracing is off.
+// inheritedTraceparent returns the settled packet's traceparent, for the packets that the settlement publishes, or "" if tracing is off.
 func (d *Service) inheritedTraceparent(settled []byte) string {
 	if d.cfg.Tracer == nil {
 		return ""

@@ -22,7 +22,7 @@ type lender struct {
 	ctx    context.Context // cancelled when the term ends
 	wakeup chan struct{}
 
-	// accounts caches each partition's loan, because computing one requires reading all loans. Only run uses it.
+	// accounts caches each partition's loan, which takes a read of all loans to compute. Only the method run uses the cache.
 	accounts map[repository.PartitionID]repository.Lender
 
 	mu      sync.Mutex // may be locked inside Partition.View
@@ -194,8 +194,8 @@ func configuredLimits(c *repository.GroupConfig) repository.Amount {
 	return repository.Amount{repository.ResourcePackets: c.RateLimit, repository.ResourceCost: c.Budget, repository.ResourceSlots: c.MaxInFlight}
 }
 
-// account returns a partition's loan, from the cache if possible. It reads the loan again if the group's hold has changed, or if the
-// partition has reported using more than it borrowed, because such a report expires.
+// account returns a partition's loan, from the cache if possible. It reads the loan again if the group's hold has changed. It also
+// does so if the partition has reported using more than it borrowed, because such a report expires.
 func (l *lender) account(m *repository.View, p repository.PartitionID, hold repository.Hold) (x repository.Lender, err error) {
 	x, ok := l.accounts[p]
 	if ok && x.Loan.Hold == hold && x.Used == (repository.Amount{}) {
@@ -208,7 +208,7 @@ func (l *lender) account(m *repository.View, p repository.PartitionID, hold repo
 }
 
 // audit notifies the partitions that have borrowed a part of the limits but have stopped calling. This can happen if a partition's leader
-// was replaced before it learned of a loan, or before it could report a return.
+// was replaced before it learned of a loan, or before it could report that it had returned a loan.
 func (l *lender) audit() {
 	d := l.pl.service
 	var silent []*partitionLeader

@@ -15,40 +15,33 @@ import (
 //
 // The life of a session:
 //
-//  1. Connect. Service.Open or Service.Pull attaches a Connection to the session
-//     with the worker's name, and replaces any older connection. Leases belong to
-//     the session, not the connection, so a worker that reconnects finds them.
-//  2. Pick. Credit is the number of packets that the worker accepts. requestGrants
-//     reserves credit, takes tokens from the rate limits, and picks lanes from the
-//     group's ready windows. Without ready lanes, the session joins the group's
-//     waiting list, and the group's strategy decides whom a new lane wakes
-//     (dispatch.go). Sessions pick for themselves, so there is no central
-//     dispatcher that all packets would queue for.
-//  3. Grant. Each picked lane becomes a grant command. Only Apply creates a lease,
-//     so a stale window can waste a command but cannot lease a lane twice. The
-//     grant's size follows the lane's backlog and the worker's speed
+//  1. Connect. Service.Open or Service.Pull attaches a Connection to the session that has the worker's name, and
+//     replaces any older connection. Leases belong to the session, not the connection, so a worker that reconnects
+//     finds them.
+//  2. Pick. Credit is the number of packets that the worker accepts. requestGrants reserves credit, takes tokens from
+//     the rate limits, and picks lanes from the group's ready windows. If no lane is ready, the session joins the
+//     group's waiting list. When a lane becomes ready, the group's strategy decides which session to wake
+//     (dispatch.go). Sessions pick their own lanes, because a central dispatcher would be a bottleneck.
+//  3. Grant. Each picked lane becomes a grant command. Only Apply creates a lease, so a stale window can waste a
+//     command but cannot lease a lane twice. The grant's size depends on the lane's backlog and the worker's speed
 //     (worker_speed.go). A busy lane's lease then grows (session_growth.go).
-//  4. Hand out. The partition loop posts the result to the session's inbox. The
-//     pump registers the lease, queues it and signals the connection. Take reads
-//     the payloads on the caller's goroutine, so a slow disk or worker delays
-//     neither the partition loop nor other sessions.
-//  5. Settle. Settlements arrive in any order, but a lane's cursor moves only over
-//     a prefix. The lease's batch holds them until they form one, and has one
-//     settle command in flight at a time; only the last one of a lane with more
-//     packets does not wait. Credit is freed when a settlement arrives, so the
-//     next grant shares an entry with it. The worker gets its reply only after
-//     Apply.
-//  6. End. A lease ends with its last settlement, a failure, a release or its
-//     expiry. A disconnect ends no lease whose packets the worker has seen,
-//     because the worker may still be processing them.
+//  4. Hand out. The partition loop posts the result to the session's inbox. The session's goroutine (the "pump")
+//     registers the lease, queues it and signals the connection. Connection.Take reads the payloads on the caller's
+//     goroutine, so a slow disk or worker delays neither the partition loop nor other sessions.
+//  5. Settle. Settlements arrive in any order, but a lane's cursor cannot skip a packet. So the lease's batch holds
+//     each settlement until all earlier packets are settled. The batch has one settle command in flight at a time.
+//     There is one exception: if the lane has more packets, the lease's last command does not wait. Credit is freed
+//     as soon as a settlement arrives, so the next grant and the settlement share a raft entry. The worker gets its
+//     reply only after Apply.
+//  6. End. A lease ends with its last settlement, a failure, a release or its expiry. A disconnect does not end a
+//     lease if the worker has seen its packets, because the worker may still be processing them.
 //
-// The partition loop must not block, so it only appends results to the inbox. The pump goroutine
-// processes them and then looks for more lanes. It runs only while there is work, so an idle
-// session costs no goroutine. Commands and replies are collected in a commandBatch, and are
-// submitted after all locks are released.
+// The partition loop must not block, so it only appends results to the inbox. The pump goroutine processes them and
+// then looks for more lanes. It runs only while there is work, so an idle session costs no goroutine. Commands and
+// replies are collected in a commandBatch, and are submitted after all locks are released.
 //
-// A worker that is served by several leaders has a session on each, and one credit for all of them.
-// Its entry node then lends that credit to the sessions on demand (session_credit.go).
+// If several leaders serve a worker, the worker has a session on each leader. These sessions share the worker's
+// credit. The worker's entry node lends that credit to the sessions on demand (session_credit.go).
 //
 // Lock order: partitionLeader.mu, consumerGroup.mu, session.mu, openLease.mu.
 type session struct {

@@ -68,8 +68,8 @@ func (s *session) requestGrants(cb *commandBatch) {
 	}
 }
 
-// passOnWakeup handles a wake-up of a session that has no credit. If the session gets credit on request from the worker's entry node, it
-// signals that there is work. Otherwise it wakes another session to take the ready lanes.
+// passOnWakeup handles a wake-up of a session that has no credit. If the session must request its credit from the worker's entry node,
+// passOnWakeup tells that node that there is work. Otherwise it wakes another session to take the ready lanes.
 func (s *session) passOnWakeup() {
 	if s.wantsReadySignal() {
 		if _, ok := s.takeTokens(0); !ok {

@@ -7,11 +7,11 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// Packets are added to a lease while its worker handles it, so that a busy lane does not wait for a commit between two batches (ADR 0051).
-// After each grant and each settlement, a lease whose lane has more packets becomes a candidate ("is offered"). When no other lane is
-// ready, the session spends its spare credit on the candidates, with at most one grant in flight for each. Apply adds the packets to the
-// lease, or starts a new lease if the old one has ended. The session handles the results in log order, so it learns of the added packets
-// before the settlement that would otherwise have ended the lease.
+// A lease can get more packets while its worker is processing it. Otherwise a busy lane would wait for a commit between two batches (ADR
+// 0051). After each grant and each settlement, a lease whose lane has more packets becomes a candidate ("is offered"). When no other lane
+// is ready, the session spends its spare credit on the candidates, with at most one grant in flight for each. Apply adds the packets to
+// the lease, or starts a new lease if the old one has ended. The session handles the results in log order. So it knows of the added
+// packets when it handles a later settlement, and does not end the lease too early.
 
 // growthState says how far the request to add more packets to a lease has progressed. openLease.mu guards it.
 type growthState uint8
@@ -40,7 +40,7 @@ func (s *session) offerGrowth(l *openLease) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	// If a worker finishes a lease faster than a grant commits, wait for its last settlement, and then propose one large grant. On-demand
-	// sessions cannot wait: they must first request credit from the entry node, and have none at that settlement.
+	// sessions cannot wait: they would have no credit at that settlement, because they must request it from the entry node.
 	due := s.onDemand.enabled || l.batch.StepCompletesLease() || s.g.service.mono() >= l.growsFrom
 	if due && l.growth == growthIdle && l.canGrow() {
 		l.growth = growthOffered
@@ -73,7 +73,7 @@ func (s *session) hasGrowthOffers() bool {
 	return len(s.growable) > 0
 }
 
-// growLeases adds to cb a grant of further packets for each lease in s.growable, as long as the session has spare credit.
+// growLeases requests more packets for each lease in s.growable, as long as the session has spare credit. It adds the grants to cb.
 func (s *session) growLeases(cb *commandBatch) {
 	for {
 		s.mu.Lock()

@@ -226,7 +226,7 @@ func TestAdditionThatWasNeverHandedOutIsNotCharged(t *testing.T) {
 	})
 }
 
-// A lease has grown by more packets than it used credit for. When a packet fails, the session must return only the credit that it got.
+// Some packets were added to a lease without using credit. When a packet fails, the session must return only the credit that it got.
 func TestFailureReturnsOnlyTheCreditThatWasLent(t *testing.T) {
 	withBusyLane(t, func(t *testing.T, d *deliveryHarness) {
 		cfg := growing

@@ -70,7 +70,7 @@ func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later
 }
 
 // reserve returns how many of the requested packets fit into the group's limits. mayWait is false if a session wants to continue a lane
-// that it already holds. If the group allows only one packet per lease, that request gets 0, so that other lanes go next.
+// that it already holds. If the group allows only one packet per lease, such a session gets 0 packets, so that other lanes go next.
 func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, mayWait bool) (n int, err error) {
 	b, d := w.borrower.Load(), pl.service
 	if b == nil {
@@ -150,7 +150,7 @@ func (w *readyWindow) takeServedLane(r repository.Priority) (l *lease.ReadyLane,
 	return l, ok
 }
 
-// servedAmong looks among the picks for the lane that has waited for the group's limits and goes first. It returns its repository, or "".
+// servedAmong returns the repository of the lane that has waited for the group's limits and goes first, or "" if it was not picked.
 func (b *borrower) servedAmong(picks []pickedLane) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -161,7 +161,7 @@ func (b *borrower) servedAmong(picks []pickedLane) string {
 	return ""
 }
 
-// endTurn frees the part of the group's limits that is still reserved for a picked lane, in case the lane got no grant.
+// endTurn frees any part of the group's limits that is still reserved for a picked lane. A part remains if the lane got no grant.
 func (b *borrower) endTurn(repo string) {
 	if repo == "" {
 		return
@@ -172,9 +172,9 @@ func (b *borrower) endTurn(repo string) {
 	b.wake()
 }
 
-// recharge makes leases that are delivered again count against the group's rate and budget from now, because the worker may start their
-// packets only now. If it returns true, it has proposed a command, and the delivery continues once that is applied. The delivery must wait
-// for the command: if the worker settled first, the leases would still count from their old time.
+// recharge is called before leases are delivered again. The worker may start their packets only now, so recharge charges them to the
+// group's rate and budget at the current time. It returns true if it has proposed a command. The delivery must then wait until that
+// command is applied. Otherwise the worker could settle first, and the charges would keep their old time.
 func (r *leaseHold) recharge(now time.Duration) bool {
 	s, pl := r.s, r.leader
 	if c := s.g.cfg.Load(); c.RateLimit|c.Budget == 0 {

@@ -29,8 +29,8 @@ var (
 	}
 )
 
-// resolveExtras handles a settlement that carries a cost, a hold or next packets. It returns the settlement that takes
-// effect, and the extra fields for the settle command. It may read the settled packet from the disk.
+// resolveExtras handles a settlement that carries a cost, a hold or packets to publish. It returns the settlement that
+// takes effect, and the extra fields for the settle command. It may read the settled packet from the disk.
 func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *refuse.Refusal) {
 	pl, extras := l.leader, &lease.Extras{}
 	var supported bool
@@ -75,8 +75,8 @@ func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *r
 	return x, extras, refusal
 }
 
-// noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. At the normal
-// limit, a full backlog would refuse every settlement that publishes a packet, so workers could never empty it.
+// noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. The normal
+// limit is not used here, because workers could then never empty a full backlog: their settlements would be refused.
 func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
 	ns := namespace.Of(repo)
 	if u := m.NamespaceUsage(ns); u.Limit > 0 && (u.Stored-min(u.Spare, u.Stored)+u.Elsewhere)/2 >= u.Limit {
@@ -90,8 +90,8 @@ func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
 	return refusedNextBacklog, nil
 }
 
-// readSettled reads a leased packet's fields. A missing packet is not an error: it was already settled or withdrawn, so
-// its settlement publishes nothing and its depth does not matter.
+// readSettled reads a leased packet's fields. A missing packet is not an error: it was already settled or withdrawn.
+// The settlement then publishes nothing, so the packet's depth does not matter.
 func (pl *partitionLeader) readSettled(ref repository.Ref) ([]byte, *refuse.Refusal) {
 	raw, err := pl.readFields(ref)
 	if err != nil && !errors.Is(err, applied.ErrGone) {
@@ -101,7 +101,7 @@ func (pl *partitionLeader) readSettled(ref repository.Ref) ([]byte, *refuse.Refu
 	return raw, nil
 }
 
-// tooDeep returns the dead-letter settlement that replaces x when its next packets would exceed the depth limit.
+// tooDeep returns a dead-letter settlement to replace x. It is used if the packets that x publishes would exceed the depth limit.
 func tooDeep(x *Settlement) *Settlement {
 	return &Settlement{
 		Repo: x.Repo, Seq: x.Seq, Token: x.Token, Outcome: OutcomeDead,

@@ -96,7 +96,7 @@ type WorkerQuery struct {
 }
 
 // Workers returns a page of the workers that this node knows. Groups are identified by their stored names. The second
-// result is true if another page follows. The counts Held, Done and Failed cover only the partitions that this node leads.
+// result is true if another page follows. The fields Held, Done and Failed cover only the partitions that this node leads.
 func (d *Service) Workers(q WorkerQuery) (out []*peerv1.KnownWorker, more bool) {
 	found := d.workers.listAfter(&q)
 	if more = len(found) > q.Limit; more {

@@ -70,7 +70,7 @@ func (b *Batch[T]) Settle(seq repository.Seq, o SettleOutcome, why FailureDetail
 	return b.SettleWith(seq, o, why, result, nil, ticket)
 }
 
-// SettleWith records a worker's settlement of one packet, with any cost, hold or next packets. A repeat does not replace these extras.
+// SettleWith records a worker's settlement of one packet, with its extras. A repeated settlement does not replace the first extras.
 func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDetail, result []byte, extras *Extras, ticket T) (v Verdict, freed int) {
 	at, ok := b.find(seq)
 	switch {

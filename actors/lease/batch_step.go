@@ -84,8 +84,8 @@ func (it *LeasedPacket) stepBytes() int {
 }
 
 // Overtake stops waiting for the settle command in flight if all later packets are done too. NextStep then returns a command that completes
-// the lease. It repeats the first command's packets, so it does not matter when or whether the first is applied. Overtake does nothing if a
-// settlement has a result, a cost, a hold or next packets, because these would be written twice.
+// the lease. The new command repeats the packets of the command in flight, so it does not matter when or whether the older command is
+// applied. Overtake does nothing if a settlement has a result, a cost, a hold or next packets, because these would be written twice.
 func (b *Batch[T]) Overtake() {
 	if !b.stepInFlight || b.stepEnd == len(b.items) || b.stopIndex < len(b.items) {
 		return

@@ -9,18 +9,18 @@ import (
 const (
 	// recentPeriod is the period over which a Borrower measures how much of the group's limits its partition uses.
 	recentPeriod = 100 * time.Millisecond
-	// A partition keeps the unused part of a borrowed limit for keepIdle after its last grant, so that the next packet needs no new loan.
-	// While lanes are ready, it keeps that part for keepReady, because they will use it as soon as a worker is free.
+	// After its last grant, a partition keeps its unused loan for the time keepIdle, so that the next packet needs no new loan. While
+	// lanes are ready, it keeps the loan for the time keepReady, because those lanes will use it as soon as a worker is free.
 	keepIdle  = time.Second
 	keepReady = 10 * time.Second
 )
 
-// Borrower manages one partition's "share": the part of a group's cluster-wide limits that it has borrowed from the lending partition (the
-// "home"). It decides which grants fit, and how much to request or return. Apply enforces the share. The Borrower only avoids grants that
-// Apply would refuse, and keeps the order of lanes fair.
+// Borrower manages one partition's "share": its part of a group's cluster-wide limits. The share is borrowed from another partition, the
+// group's "home". The Borrower decides which grants fit, and how much to request or return. Apply enforces the share. The Borrower only
+// avoids grants that Apply would refuse, and keeps the order of lanes fair.
 //
-// The first lane that does not fit waits, under a new number (a "ticket"). No other lane is granted meanwhile. Once enough is borrowed, the
-// lane is "served": the amount that it needs is set aside until a session picks the lane.
+// If a lane does not fit into the share, the lane waits and gets a new number (a "ticket"). No other lane is granted meanwhile. Once enough
+// is borrowed, the lane is "served": the amount that it needs is set aside until a session picks the lane.
 //
 // Each repository.Allowance argument must be current: no entry may be applied during the call.
 type Borrower struct {
@@ -58,7 +58,7 @@ type Claim struct {
 	Cost uint32
 	// Packets is the maximum size of the grant. Lanes counts the other ready lanes.
 	Packets, Lanes int
-	// InTurn lets the lane's lower priorities go first occasionally, so that they do not starve.
+	// If InTurn is true, lower priorities occasionally go first, so that they do not starve.
 	InTurn bool
 
 	free bool // true if the lane needs no share; set by Borrower.Pass
@@ -182,7 +182,7 @@ func (b *Borrower) Served() string { return b.served.Repo }
 // MarkPicked records that a session has picked the lane that Served returned. The caller must then call Reserve or EndPick.
 func (b *Borrower) MarkPicked() { b.picked = true }
 
-// EndPick frees the amount set aside for a picked lane. It does nothing if the lane has waited again since, and has a new amount.
+// EndPick frees the amount set aside for a picked lane. It does nothing if a new amount was set aside for the lane after the pick.
 func (b *Borrower) EndPick(repo string) {
 	if b.picked {
 		b.EndTurn(repo)
@@ -223,8 +223,8 @@ func (b *Borrower) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAn
 	}
 }
 
-// Serve sets a part of the limits aside for the waiting lane if its first packet fits now. Otherwise the partition gives up its right to
-// keep what was lent for that lane. Two partitions could deadlock if each kept a part of what both need.
+// Serve sets a part of the limits aside for the waiting lane if its first packet fits now. If the packet does not fit, the partition may
+// no longer keep what was lent for that lane. This prevents a deadlock in which two partitions each keep a part of what both need.
 func (b *Borrower) Serve(a *repository.Allowance, now time.Duration) {
 	if b.waiting.Repo == "" || b.picked {
 		return

@@ -18,8 +18,8 @@ type Fronts struct {
 // Choose selects the lane that goes first when the group's limits allow a grant: the first lane of the priority whose turn it is. It
 // reports whether the choice has changed. If so, the caller must set the new lane's cost.
 //
-// While the limits are lent by priority, an active partition starts to borrow for its next lane before a worker asks for one. Otherwise the
-// worker would take a less urgent lane from another partition that has already borrowed enough.
+// While the limits are lent by priority, an active partition borrows early, before a worker asks for its next lane. Otherwise the worker
+// would take a less urgent lane from another partition that has already borrowed enough.
 func (b *Borrower) Choose(a *repository.Allowance, f Fronts, now time.Duration) (changed bool) {
 	if b.waiting.Repo != "" {
 		f.Repos[b.waiting.Priority] = b.waiting.Repo

@@ -10,13 +10,13 @@ import (
 // manages these limits. The zero value is an empty queue. After a change of leader, the partitions ask again.
 //
 // Requests are served in order of arrival. Free capacity is reserved for a request until its whole need is covered, so that cheap packets
-// cannot starve an expensive packet. Meanwhile each other partition may keep an equal part of the remaining limit (its "cap"). A busy
-// partition can so reuse its part without asking, and a small limit moves from partition to partition.
+// cannot starve an expensive packet. Meanwhile each other partition may keep an equal part of the remaining limit (its "cap"). The cap lets
+// a busy partition reuse its part without asking. If the limit is small, the partitions use it in turns.
 //
 // These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities.
 type Lender struct {
 	askers []asker
-	// These fields implement weighted turns: the priority with the lowest due value goes next. virtualTime is the latest turn's value.
+	// These fields implement weighted turns: the priority with the lowest value in `due` goes next. virtualTime is the last turn's value.
 	virtualTime uint64
 	due         [repository.Priorities]uint64
 }
@@ -49,7 +49,7 @@ func (l *Lender) Remove(p repository.PartitionID) {
 // Home is the applied state of a group's home: the partition that lends the group's limits to all partitions.
 type Home struct {
 	Group repository.GroupID
-	// Limit holds the group's limits. The limit on trial packets after a hold is 0 here, because each trial must be borrowed anew.
+	// Limit holds the group's limits. After a hold, each trial packet needs a new loan, so the limit on trial packets is 0 here.
 	Limit repository.Amount
 	// Free is the part of each limit that no partition has borrowed or used.
 	Free repository.Amount
@@ -119,8 +119,8 @@ func (x *account) asks() bool { return x.lack != repository.Amount{} }
 
 func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
 
-// openAccounts returns one account for each queued request, and how much of each limit will be free once all returns are recorded. The last
-// result also counts excess use that is reported but not yet applied, so that the other partitions stop sooner.
+// openAccounts returns one account for each queued request, and how much of each limit will be free once all returned loans are recorded.
+// The result `overdrawn` includes reports of overuse that are not yet applied, so that the other partitions stop sooner.
 func (l *Lender) openAccounts(h *Home) (accounts []account, free repository.Amount, overdrawn bool) {
 	accounts, free, overdrawn = make([]account, len(l.askers)), h.Free, h.Overdrawn
 	var debts repository.Amount
@@ -169,8 +169,8 @@ func serveInOrder(accounts []account, free repository.Amount) {
 	}
 }
 
-// serve lends the amount that the partition needs, plus a part of the remaining free amount. If too little is free, serve reserves all of
-// it for this partition. The last argument counts the requests that remain to be served, including this one.
+// serve lends the amount that the partition needs, plus a part of the remaining free amount. If too little is free, serve reserves the
+// whole free amount for this partition. The last argument counts the requests that remain to be served, including this one.
 func (x *account) serve(free *repository.Amount, waiters int) {
 	for r, lack := range x.lack {
 		x.short[r] = lack > free[r]

@@ -8,10 +8,10 @@ import (
 )
 
 // When the partitions' highest priorities differ, the Lender divides the free part of the limits among the priorities by weight. Partitions
-// with the same priority take turns. A partition must then borrow anew for each packet, so that the Lender counts all.
+// with the same priority take turns. A partition must then borrow anew for each packet, so that the Lender can count every packet.
 //
-// After a partition has got a loan, its next request takes a moment to arrive. If it has more packets, the Lender reserves its priority's
-// turns meanwhile. Otherwise a single urgent partition would get no more than any other partition.
+// After a partition has got a loan, its next request takes a moment to arrive. If the partition has more packets, the Lender meanwhile
+// reserves the turns of that partition's priority. Otherwise a single urgent partition would get no more than any other partition.
 
 // planSteps is the approximate number of portions in which a large free amount is lent, so that the priorities can take turns.
 const planSteps = 256
@@ -75,7 +75,7 @@ func queuesByPriority(accounts []account) (queues [repository.Priorities][]*acco
 	return queues
 }
 
-// nextPart returns for how many packets the partition gets a loan in its next turn.
+// nextPart returns the size of the partition's loan in its next turn, as a number of packets.
 func (x *account) nextPart(free *repository.Amount) uint64 {
 	if x.packets == 0 {
 		return 1
@@ -90,7 +90,7 @@ func (x *account) nextPart(free *repository.Amount) uint64 {
 }
 
 // take subtracts the amount for n packets from the free amount, and lends it if the partition waits for a loan. If too little is free, take
-// reserves all of it and returns false.
+// reserves the whole free amount and returns false.
 func (x *account) take(n uint64, free *repository.Amount) bool {
 	fits, target := true, x.target
 	for r, need := range x.lastNeed {

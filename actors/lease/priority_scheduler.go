@@ -73,6 +73,6 @@ func (t *PriorityScheduler) Refund(r repository.Priority) {
 	t.backlogged[r] = true
 }
 
-// KeepTurn preserves a priority's next turn while a group limit delays its lanes. Such lanes do not count as ready, so the priority would
-// lose its turn. The capacity that their partition borrows for them would then be returned unused.
+// KeepTurn preserves a priority's next turn while a group limit delays its lanes. Such lanes do not count as ready, so without this call
+// the priority would lose its turn. The partition would then return the loan for those lanes unused.
 func (t *PriorityScheduler) KeepTurn(r repository.Priority) { t.kept[r] = true }

@@ -10,10 +10,10 @@ import (
 // It contains the sender's whole state, so a later request replaces an earlier request.
 type ShareRequest struct {
 	Loan repository.Loan
-	// Used is the amount in use. It is set only while a lane waits or the use exceeds the loan, so that ordinary grants cause no request.
+	// Used is the amount in use. It is set only if a lane waits or if Used is above the loan, so that ordinary grants cause no request.
 	Used repository.Amount
-	// Ticket numbers a lane's wait for a loan, and is 0 if no lane waits. Need is the unused amount that this lane's first packet requires.
-	// Want is the unused amount that the partition could use soon.
+	// Ticket identifies one lane's wait for a loan. It is 0 if no lane waits. Need is the unused amount that this lane's first packet
+	// requires. Want is the unused amount that the partition could use soon.
 	Ticket     uint64
 	Need, Want repository.Amount
 	// Priority is the highest priority among the partition's lanes. More is true if another lane will need a loan soon.
