@@ -46,7 +46,7 @@ func (m *Machine) flushAgeIndex() {
 	}
 }
 
-// ageID makes keys in the index of packet ages unique. Usually it is a raft entry's index and a counter within that entry.
+// ageID keeps the keys of the age index unique. Usually it consists of a raft entry's index and a counter within that entry.
 type ageID struct {
 	index uint64
 	n     uint32

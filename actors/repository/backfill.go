@@ -142,7 +142,7 @@ func (m *Machine) countPriority(g *state.Group, r *state.Repo, l *state.Lane, li
 	}
 }
 
-// reindexLanes starts a background pass that rebuilds a group's index of ready lanes, after a setting has changed when lanes are ready.
+// reindexLanes starts to rebuild a group's ready index in the background. Call it after changing a setting that affects readiness.
 func (m *Machine) reindexLanes(g *state.Group) {
 	switch {
 	case g.IsDormant():

@@ -108,8 +108,9 @@ type Settle struct {
 	// Uncharged makes a SettleRetry not count as an attempt. It requires LevelUncharged: see
 	// [View.AllowsUncharged].
 	Uncharged bool
-	// Cost, if not nil, is the actual cost, and replaces the estimate in the group's budget. HoldGroup makes a SettleRetry count no attempt,
-	// and stops the group's deliveries for RetryAfterMs or, if that is 0, its first back-off. Both require LevelCostly.
+	// Cost, if not nil, is the actual cost, and replaces the estimate in the group's budget. With HoldGroup, a
+	// SettleRetry counts no attempt and stops the group's deliveries. RetryAfterMs is the length of that stop; 0 means
+	// the group's first back-off. Both fields require LevelCostly.
 	Cost      *uint32
 	HoldGroup bool
 	// Unstarted counts the lease's packets on which no work has begun. If the command ends the lease, they stop counting against the group's

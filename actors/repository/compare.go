@@ -7,10 +7,10 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// In a group with NewestBy, a packet replaces older waiting packets with the same value in that field. A publish records the values of its
-// own packets only. A "comparison" is a background pass for the rest: packets that waited before NewestBy was set, or that a seek queued
-// again. The leader reads their payloads, and proposes the values. A comparison also follows a purge, because no packet is superseded while
-// a purge is pending.
+// In a group with NewestBy, a packet replaces older waiting packets with the same value in that field. A publish command stores the values
+// of only the packets that it publishes. A "comparison" is a background pass for the other packets: packets that waited before NewestBy was
+// set, or that a seek queued again. The leader reads their payloads, and proposes the values. A comparison also follows a purge, because no
+// packet is superseded while a purge is pending.
 
 // startCompare queues a background pass that supersedes outdated waiting packets, if the group has NewestBy set.
 func (m *Machine) startCompare(g *state.Group) {
@@ -19,7 +19,7 @@ func (m *Machine) startCompare(g *state.Group) {
 	}
 }
 
-// queueCompare ensures that a fresh pass to supersede outdated packets runs after the group's pending seeks and purges.
+// queueCompare ensures that a new comparison (see above) will start after the group's pending seeks and purges.
 func (m *Machine) queueCompare(g *state.Group) {
 	switch {
 	case !g.IsWalking() || g.Walk.Pending[len(g.Walk.Pending)-1].Kind != record.MarkCompare:
@@ -29,7 +29,7 @@ func (m *Machine) queueCompare(g *state.Group) {
 	}
 }
 
-// restartCompare restarts the running pass that supersedes outdated packets, so that it covers all packets up to this entry.
+// restartCompare restarts the comparison that is in progress, so that it covers all packets up to this entry.
 func (m *Machine) restartCompare(g *state.Group) {
 	w := g.Walk
 	w.Pending[0].Index, w.At, w.Priority, w.Compared = m.index, "", 0, 0

@@ -22,8 +22,8 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 				return err
 			}
 		}
-		// After a seek, the packet may still have a dead letter from its earlier delivery. Deleting that one cannot lose the payload, because
-		// the packet itself is still stored.
+		// After a seek, the packet may still have a dead letter from its earlier delivery. Deleting that dead letter cannot lose the
+		// payload, because the packet itself is still stored.
 		if g.Dead > 0 {
 			if err := m.deleteDeadIfAny(g, r.ID, seq); err != nil {
 				return err
@@ -50,7 +50,7 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 	return nil
 }
 
-// endHead turns the first unsettled packet of a priority into a dead letter that records its attempts, and advances the cursor.
+// endHead turns a priority's first unsettled packet into a dead letter, with the packet's attempts. It then advances the cursor.
 func (m *Machine) endHead(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, h *record.Packet, reason Reason) error {
 	attempts := l.Heads[priority].ForPacket(h.Info.Seq)
 	if err := m.addDeadLetter(g, r, priority, h, reason, &attempts); err != nil {
@@ -178,7 +178,7 @@ func (m *Machine) redriveDeadLetter(g *state.Group, repo string, seq Seq) (done 
 // payload table records these references, so that such a payload is spilled separately and deleted
 // with its last reference.
 
-// addPayloadRef records that a dead letter or a redriven packet (the owner says which) still needs a payload.
+// addPayloadRef records that a dead letter or a redriven packet still needs a payload. The argument `owner` says which of the two.
 func (m *Machine) addPayloadRef(ref *Ref, owner byte, g GroupID, repo string, seq Seq) {
 	m.countDeadBytes(repo, int64(ref.Size()))
 	m.vbuf = record.AppendU32(m.vbuf[:0], ref.Length)

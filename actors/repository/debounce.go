@@ -12,8 +12,8 @@ func (m *Machine) noteWait(l *state.Lane, v *record.Valued) {
 	}
 }
 
-// pickNewest cuts m.picked before the first packet that the debounce still delays, and notes which packets the others have superseded. If
-// the very first packet is delayed, readyMs is the time at which its debounce ends.
+// pickNewest truncates m.picked at the first packet that is still debounced. For each remaining packet, it notes the packets that it
+// replaces. If the very first packet is debounced, readyMs is the end of its debounce.
 func (m *Machine) pickNewest(g *state.Group, r *state.Repo, l *state.Lane, priority Priority) (readyMs int64, err error) {
 	for i := range m.picked {
 		x := &m.picked[i]

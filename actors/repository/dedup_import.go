@@ -15,14 +15,14 @@ type ImportedID struct {
 	AtMs       int64 // the log time at which its dedup window starts
 }
 
-// ImportIDs encodes packet ids of the log times [fromMs, toMs) as Apply would have stored them.
-// It bypasses the log, so replicas would differ: it exists only for package actors/idfill, which
-// prepares a stopped node for a load test. It is here because keys and dedup buckets are private.
+// ImportIDs encodes packet ids as Apply would have stored them at the log times [fromMs, toMs). It bypasses the
+// log, so using it in a running cluster would make the replicas differ. It exists only for package actors/idfill,
+// which prepares a stopped node for a load test. It is in this package because keys and dedup buckets are private.
 //
-// ImportIDs splits the time range by dedup bucket, and calls the ids function for each part, oldest first. That
-// function must yield the ids sorted by repository and id, and may reuse their memory. The write function receives
-// the records in key order, all within [View.IDRange], and must not keep its arguments. The caller must store
-// these records first, then eff, and then discard m.
+// ImportIDs splits the time range by dedup bucket, and calls the function `ids` for each part, oldest first. That
+// function must yield the ids sorted by repository and id, and may reuse their memory. The function `write`
+// receives the records in key order, all within [View.IDRange], and must not keep its arguments. The caller must
+// store these records first, then eff, and then discard m.
 //
 // If the partition already has dedup buckets, ImportIDs does nothing and returns false.
 func (m *Machine) ImportIDs(

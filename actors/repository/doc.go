@@ -1,32 +1,30 @@
-// Package repository is the replicated state machine of a partition. Only this package decides
-// sequences, duplicates, grants, settlements, attempts, dead letters and expiry. Open apply.go
-// first. docs/internals/replication.md has the rules, under "Who decides".
+// Package repository is the replicated state machine of a partition. Only this package decides sequences, duplicates,
+// grants, settlements, attempts, dead letters and expiry. Read apply.go first. docs/internals/replication.md has the
+// rules, under "Who decides".
 //
 // # Inputs and outputs
 //
-// The input of [Machine.Apply] is a committed entry that an [EntryBuilder] built. The output is
-// [Effects]: the writes to the state, and the [Results] for the leader. Apply reads only the entry
-// and the state. It has no clock (the entry carries the log time), no randomness (jitter is derived
-// from the lease token) and no flags (settings arrive as commands). Given the same log, every
-// replica writes the same bytes.
+// The input of [Machine.Apply] is a committed entry that an [EntryBuilder] built. The output is [Effects]: the writes
+// to the state, and the [Results] for the leader. Apply reads only the entry and the state. It has no clock (the
+// entry carries the log time), no randomness (jitter is derived from the lease token) and no flags (settings arrive
+// as commands). Given the same log, every replica writes the same bytes.
 //
 // # Four layers
 //
 //   - Package internal/record has the keys and the records' encodings.
 //   - Package internal/state has the caches, and the reads that Apply and the queries share.
 //   - Package internal/view has the queries of a [View]. It has no Effects, so a write from a query does not compile.
-//   - This package has the [Machine], which embeds its View and applies commands. Besides Apply, only
-//     [Machine.Spill] writes, and [Machine.ImportIDs] for load tests.
+//   - This package has the [Machine], which embeds its View and applies commands. Only three methods write: Apply,
+//     [Machine.Spill], and [Machine.ImportIDs] (for load tests).
 //
 // # What the caller must do
 //
 //   - Apply the entries of one partition in order, without gaps.
-//   - Write each entry's effects in one atomic batch, and make them visible to the [Reader]
-//     before the next call.
+//   - Write each entry's effects in one atomic batch, and make them visible to the [Reader] before the next call.
 //   - Stop the replica if Apply returns an error. Never skip the entry.
-//   - Guard the Machine with one lock, also for queries: they fill the same caches as Apply.
-//   - Before truncating the raft log through an index, call [Machine.Spill] for every entry up
-//     to that index, and make those writes durable.
+//   - Guard the Machine with one lock, also for queries, because queries fill the same caches as Apply.
+//   - Before truncating the raft log through an index, call [Machine.Spill] for every entry up to that index, and
+//     make those writes durable.
 //
 // # Where each command is applied
 //
@@ -93,21 +91,21 @@
 //
 // # State
 //
-// A [Machine] is one partition. Each repository has a record (its last sequence and what is
-// retained of each priority), runs, and the positions of its producers. A run holds references to
-// payloads in the raft log, never the payloads. Each group has lanes (cursors, the lease, the
-// failures of the first packets), a ready index, an index of open leases, and dead letters. Package
-// record defines them, and docs/internals/state-format.md describes their layouts.
+// A [Machine] is one partition. Each repository has a record, which holds its last sequence and the retained range of
+// each priority. A repository also has its producers' positions, and runs. A run describes packets that were
+// published together. It holds references to their payloads in the raft log, never the payloads. Each group has lanes
+// (cursors, the lease, the failures of the first packets), a ready index, an index of open leases, and dead letters.
+// Package record defines all these records, and docs/internals/state-format.md describes their layouts.
 //
-// The head of a lane is its first unsettled packet of a priority. A gap is a range behind the head whose
-// packets have left only this lane.
+// The head of a lane is its first unsettled packet of a priority. A gap is a range of sequences after the head. Its
+// packets were removed from this lane, but not from other lanes.
 //
 // # Rejected designs
 //
-// Copy-on-write objects in Apply cost four allocations per packet. Instead, cached objects are
-// changed in place, and every change is written as an effect of the same entry. So the caches can
-// be dropped between any two entries.
+// Copy-on-write objects in Apply would need four allocations per packet. Instead, cached objects are changed in
+// place, and every change is written as an effect of the same entry. So the caches can be dropped between any two
+// entries.
 //
-// Runs keyed by their first sequence need a backward seek to find a partly settled run. Keyed by
-// their last sequence, one forward seek finds that run or the next one (ADR 0007).
+// If a run's key were its first sequence, finding a partly settled run would need a backward seek. So the key is the
+// last sequence, and one forward seek finds that run or the next run (ADR 0007).
 package repository

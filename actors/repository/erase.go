@@ -69,7 +69,7 @@ func (x *withdrawal) eraseResults(g *state.Group) error {
 	return nil
 }
 
-// eraseOutputAndMetadata deletes a group's live output of the packet, and the copy of its metadata that superseding keeps.
+// eraseOutputAndMetadata deletes the packet's live output in a group. It also deletes any metadata copy kept for superseding.
 func (x *withdrawal) eraseOutputAndMetadata(g *state.Group) error {
 	m := x.m
 	o := packetOutput{m: m, g: g.Cfg.ID, repo: x.r.ID, seq: x.seq}

@@ -8,9 +8,9 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// The state may have no record of some packets with an id, because they were refused or settled long ago. Their
-// bytes can still be in the log, in old database files, and in the spill records of neighbouring packets. So an
-// erase by id ends with commands that need no packet sequence.
+// Several packets may have used one id. The state may have no record of those that were refused or were settled
+// long ago. Their bytes can still be in the log, in old database files, and in the spill records of
+// neighbouring packets. So an erase by id ends with commands that need no packet sequence.
 
 // AddEraseID adds one step of erasing a packet id. The outcome has only the tag and the entry's index set. It requires [LevelCombined].
 func (e *EntryBuilder) AddEraseID(x *EraseID, tag uint64) {

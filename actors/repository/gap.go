@@ -7,12 +7,13 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// A packet that is superseded, or cancelled in one group, is removed from the middle of one lane while other groups still need it. A lane that
-// filters by kind has a record for each of its packets, and deletes that record. Any other lane records a "gap": a range of sequences to skip. A
-// gap extends to the next waiting packet, and adjacent gaps are merged. So even a million consecutive removed packets need only one record.
+// A packet that is superseded, or cancelled in one group, is removed from the middle of one lane while other groups
+// still need it. A lane that filters by kind has a record for each of its packets, and deletes that record. Any other
+// lane stores a "gap": a range of sequences to skip. A gap extends to the next waiting packet, and adjacent gaps are
+// merged. So even a million consecutive removed packets need only one record.
 //
-// The cursor of a lane with gaps does not show which packets the lane needs. So its group is listed in the
-// repository's Takers. A packet in a gap is then deleted as soon as no other lane needs the packet.
+// The cursor of a lane with gaps does not show which packets the lane needs. So its group is listed in the repository's
+// Takers. A packet in a gap is then deleted as soon as no other lane needs the packet.
 
 // takeFromLane removes published packets of one priority from one lane, as a settlement would. The packets
 // must be waiting, not leased, and sorted by sequence.
@@ -99,7 +100,7 @@ func (m *Machine) replaceGap(g *state.Group, r *state.Repo, l *state.Lane, prior
 	m.setTaker(r, g.Cfg.ID, l.Gaps != [Priorities]uint32{})
 }
 
-// dropPassedGaps deletes the lane's records of skipped sequences as far as the cursor has just moved past them.
+// dropPassedGaps deletes or shortens the lane's gaps after the cursor has moved past their sequences.
 func (m *Machine) dropPassedGaps(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, from Seq) error {
 	passed, err := m.state.ListGaps(g, r, l, priority, from+1, l.Cursors[priority], math.MaxInt)
 	for _, x := range passed {
@@ -108,7 +109,7 @@ func (m *Machine) dropPassedGaps(g *state.Group, r *state.Repo, l *state.Lane, p
 	return err
 }
 
-// reopenGaps lets a seek queue the stored packets again that were superseded or cancelled in this lane. It affects sequences > floor.
+// reopenGaps removes the lane's gaps above `floor`, so that a seek can queue superseded or cancelled packets again if they are stored.
 func (x *laneMover) reopenGaps(floor Seq) (done bool, err error) {
 	m, g, r, l, priority := x.m, x.g, x.r, x.l, x.priority
 	for floor < r.Priorities[priority].Last {

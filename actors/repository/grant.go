@@ -124,7 +124,7 @@ func (m *Machine) grantLane(g *state.Group, q *grantRequest) (GrantResult, error
 	return res, nil
 }
 
-// grantPicked leases m.picked, if the group's limits allow it. mixed is true if other priorities have packets too.
+// grantPicked leases m.picked, if the group's limits allow it. `mixed` is true if other priorities have packets too.
 func (m *Machine) grantPicked(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, q *grantRequest, mixed bool) (res GrantResult, err error) {
 	if g.Account != nil {
 		if code, err := m.chargeLease(g, r, l, priority, q); code != OK || err != nil {

@@ -2,7 +2,7 @@ package repository
 
 import "github.com/waystation/waystation/actors/repository/internal/state"
 
-// A grant ahead (Grant.Grows) adds packets to a lane's open lease, so that they are sent while the worker still
+// A "grant ahead" (Grant.Grows) adds packets to a lane's open lease, so that they are sent while the worker still
 // handles the earlier packets (ADR 0051). The token and the worker stay the same, so the lane still has one lease,
 // whose packets are settled in order. If the lease has ended meanwhile, the command is an ordinary grant. In both
 // cases the group's MaxBatch does not apply if mayGrow returns true.
@@ -21,7 +21,7 @@ func (m *Machine) mayGrow(g *state.Group, r *state.Repo, l *state.Lane) bool {
 }
 
 // growLease adds the lane's next packets to its open lease. If it adds none, the result's code is Leased. No attempt is counted for the
-// added packets, because only the first packet of a lease counts one.
+// added packets, because attempts are counted only for a lease's first packet.
 func (m *Machine) growLease(g *state.Group, r *state.Repo, l *state.Lane, q *grantRequest) (GrantResult, error) {
 	priority, refused := l.LeasePriority, GrantResult{Code: Leased}
 	// The lease must end at q.after. Otherwise the leader does not know all packets of the lease, and would skip some.

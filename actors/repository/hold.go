@@ -31,8 +31,8 @@ func (m *Machine) endResumedHold(g *state.Group) {
 	}
 }
 
-// These constants limit the search for the packets that caused a hold. They were in flight together, so their delays end at most
-// heldDelaySpanMs before the hold ends.
+// These constants limit the search for the packets that caused a hold. These packets were in flight together, so their delays
+// end at most the time heldDelaySpanMs before the hold ends.
 const heldDelaySpanMs, maxHeldDelays = 10 * minute, 1024
 
 // dropHeldDelays runs when the partition reaches LevelCombined. Below that level, a worker's request to hold the group also delayed the

@@ -19,8 +19,8 @@ func (m *Machine) storeCarry() {
 	m.eff.set(m.state.Keys.Meta(record.MetaCarry), m.vbuf)
 }
 
-// bucketsFull reports whether the default namespace has too many buckets of packet ids to open another. It must then extend the newest.
-// From LevelManaged on, up to maxBuckets expired buckets that are not deleted yet do not count.
+// bucketsFull reports whether the default namespace has too many buckets of packet ids to open another. The newest bucket is then
+// extended. From LevelManaged on, it ignores expired buckets that await deletion, but at most maxBuckets of them.
 func (m *Machine) bucketsFull() bool {
 	n := len(m.state.Buckets)
 	return n >= 2*maxBuckets || n >= maxBuckets && !m.state.BucketExpired(&m.state.Buckets[n-maxBuckets], m.state.LogTimeMs)

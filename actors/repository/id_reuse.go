@@ -60,7 +60,7 @@ func (m *Machine) limitReuse(r *state.Repo, id []byte, seq Seq, untilMs int64) e
 	return err
 }
 
-// rememberLatest records a new packet as the latest with its NewestBy value, once any packet with that value has had a content-derived id.
+// rememberLatest records a new packet as the latest with its NewestBy value. For each value, this starts at the first content-derived id.
 func (m *Machine) rememberLatest(g *state.Group, r *state.Repo, hash record.ValueHash, p *wire.Packet) error {
 	if !m.state.LevelCombined() || m.state.IsUnordered(r) {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// borrowAll makes the test's only partition borrow all that is free of the group's limits.
+// borrowAll makes the test's only partition borrow the whole free part of the group's limits.
 func (c *testCluster) borrowAll(g GroupID) {
 	a, _ := c.first().Allowance(g, c.now)
 	c.do(lendOf(Lend{Group: g, Loan: a.Loan, Used: a.Used, Want: KeepAll}))

@@ -12,8 +12,8 @@ import (
 
 // Options limit a Machine's memory. They affect its speed, never its decisions.
 type Options struct {
-	// CachedRepositories limits the number of cached repositories. The default is 16,384. With their
-	// producers, lanes and cached runs, they may take 512 bytes each on average.
+	// CachedRepositories limits the number of cached repositories. The default is 16,384. A
+	// repository may take 512 bytes on average, including its producers, lanes and cached runs.
 	CachedRepositories int
 	// RecordCacheBytes limits the record cache, which holds evicted repositories in encoded form. The
 	// default is 256 × CachedRepositories.

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file extends the model of model_newest_test.go with grants ahead. A grant ahead only adds packets to an
+// This file extends the model of model_newest_test.go with Grant.Grows. Such a grant only adds packets to an
 // open lease, so settlements, expiry, cancels and seeks need no new rules.
 
 // grantAhead returns a command that adds packets to a lease. Usually the command names the open lease and its last packet correctly.

@@ -296,7 +296,7 @@ func (m *referenceModel) cancelInGroup(r *modelRepo, g GroupID, named *modelPack
 	}}
 }
 
-// mayMark reports whether the model can seek or purge the group. It cannot while a packet waits that was redriven under its old sequence.
+// mayMark reports whether the model can seek or purge the group. It cannot if a waiting packet was redriven under its old sequence.
 func (m *referenceModel) mayMark(g GroupID) bool {
 	return !slices.ContainsFunc(m.repos, func(r *modelRepo) bool {
 		l := r.lanes[g]

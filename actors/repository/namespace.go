@@ -99,8 +99,8 @@ func (m *Machine) updateLimits(old *Config) {
 }
 
 // AddSetNamespace adds a command that creates or updates a namespace in the partition. Apply ignores
-// an older or equal version, and a namespace whose records are being removed. After their removal the
-// command creates an empty namespace. It requires [LevelManaged].
+// an older or equal version, and a namespace whose records are being removed. After the records are
+// removed, the command creates an empty namespace. It requires [LevelManaged].
 func (e *EntryBuilder) AddSetNamespace(c *NamespaceConfig) { e.add(cmdSetNamespace, c.Append(nil)) }
 
 // AddDropNamespace adds a command that deletes a namespace and its groups. The records are deleted later, by remove commands.

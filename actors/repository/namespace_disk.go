@@ -41,16 +41,17 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 	return nil
 }
 
-// From LevelInstantMarks on, unclaimed packets are evicted to keep a namespace within Limits.DiskBytes. Apply
-// cannot evict them when a new packet arrives, because they may be in any repository of any partition. Instead,
-// the disk limit check ignores their bytes, which are called spare bytes. When the namespace exceeds its limit,
-// the leaders propose reclaim commands (node/internal/admin/disklimit).
+// From LevelInstantMarks on, a namespace stays within Limits.DiskBytes by evicting unclaimed packets. These are packets
+// that no group waits for. Apply cannot evict such packets when a new packet arrives, because they may be in any
+// repository of any partition. Instead, the disk limit check ignores their bytes, which are called spare bytes. When
+// the namespace exceeds its limit, the leaders propose reclaim commands (node/internal/admin/disklimit).
 //
-// The count of spare bytes is an upper bound, because an exact count would have to visit every repository for each
-// new group or seek. The count grows with each packet that is kept or that no group takes. It shrinks when such
-// packets are deleted, or when a search through all repositories has not found them.
+// The count of spare bytes is an upper bound, because an exact count would have to visit every repository for each new
+// group or seek. The count grows with each packet that is kept after its settlement, or that no group takes. It shrinks
+// when such packets are deleted, or when a search through all repositories has not found them.
 
-// countsSpare reports whether a namespace counts its evictable bytes. Without groups it has none, because all packets wait for the first group.
+// countsSpare reports whether a namespace counts its evictable bytes. Without groups nothing is evictable: packets wait
+// for the first group.
 func (m *Machine) countsSpare(ns *state.Namespace) bool {
 	return ns.Limits.DiskBytes != 0 && len(ns.Groups) > 0 && m.state.LevelInstantMarks()
 }
@@ -118,7 +119,7 @@ func (m *Machine) applyReclaim(body []byte) error {
 }
 
 // evictUntaken evicts packets that no group waits for. It goes through the namespace's repositories in name order, from where the last call
-// stopped, and leaves a repository only when that has no such packets left.
+// stopped, and moves to the next repository only when the current repository has no such packets left.
 func (m *Machine) evictUntaken(ns *state.Namespace, wanted uint64, limit int) error {
 	s := &ns.Usage.Spare
 	if s.Searched == "" {

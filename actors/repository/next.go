@@ -7,9 +7,9 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// Next packets are published by a separate command, directly after the settlement. They are published only
-// once, because the command has no effect after a repeated or stale settlement. The backlog and disk limits
-// do not apply to them, because otherwise workers could never empty a full repository.
+// A settlement can publish "next packets", by a separate command directly after the settle command. They are
+// published only once, because the command has no effect after a repeated or stale settlement. The backlog
+// and disk limits do not apply to them, because otherwise workers could never empty a full repository.
 
 // settledRange holds the packets in (after, through] that the latest settle command has settled as done.
 type settledRange struct{ after, through Seq }

@@ -128,7 +128,7 @@ func (m *Machine) listCopies(r *state.Repo, ref *Ref) (list []packetCopy, err er
 	return list, nil
 }
 
-// loadCopy reads a packet's dead letter or its redriven copy into c. The owner says which of the two.
+// loadCopy reads a packet's dead letter or its redriven copy into c. The argument `owner` says which of the two.
 func (m *Machine) loadCopy(r *state.Repo, c *packetCopy, owner byte) (found bool, err error) {
 	if owner == record.PayloadDead {
 		dead, found, err := m.state.LoadDead(c.group, r.ID, c.seq)

@@ -9,13 +9,13 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// A seek or a purge returns long before its walk has reached every lane. From LevelInstantMarks on, commands
-// and queries treat every lane as if the walk had already reached it. Only the cursors are updated later,
-// because moving them is unbounded work:
+// A seek or a purge returns long before its background pass (its "walk") has reached every lane. From LevelInstantMarks
+// on, commands and queries treat every lane as if the walk had already reached it. Only the cursors are updated later,
+// because moving them is unbounded work. Until the walk reaches a lane, these rules apply:
 //
 //   - The lane is not granted, so nothing new can start to depend on its cursors.
-//   - freeLane ends a lease, block, parking or back-off that the walk would end later. The mark's own entry
-//     ends a lease. The other states end at the first command that would act on them.
+//   - freeLane ends a lease, block, parking or back-off that the walk would end later. A lease ends in the entry that
+//     holds the seek or purge. The other states end at the first command that would act on them.
 //   - AfterMarks decides whether a packet counts as waiting.
 //   - A packet that a seek will queue again does not expire before the walk reaches it (see heldExemptionMs).
 

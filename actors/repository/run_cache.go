@@ -28,9 +28,9 @@ func (m *Machine) dropRunCache(r *state.Repo, l *state.Lane, priority Priority) 
 	}
 }
 
-// cachePublishedRun adds a newly published run (a record of consecutive packets) to the caches of the loaded lanes. A lane that does not
-// normally cache runs does so only if the run holds all retained packets of its priority. Such a lane is usually granted soon, and reading
-// the run from the state would cost more than the grant.
+// cachePublishedRun adds a newly published run (a record of consecutive packets) to the caches of the loaded lanes. If a lane normally has
+// no cache, it gets one only if the run holds all retained packets of its priority. Such a lane is usually granted soon, and reading the
+// run from the state would cost more than the grant.
 func (m *Machine) cachePublishedRun(r *state.Repo, priority Priority, x *record.Run) {
 	onlyRun := r.Priorities[priority].Count == uint64(len(x.Packets))
 	kept := record.Run{}

@@ -9,14 +9,15 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// A group with NewestBy has three records for each waiting packet with a value. The first is its record.Valued. The second is the
-// metadata of the oldest packet that it represents. The third maps the value's hash to the newest packet with that value. Apply
-// writes these records when the packet is published, because Apply never reads payloads from the log.
+// A packet's "value" is the field that its group's NewestBy selects. Each waiting packet with a value has three records. The first is a
+// record.Valued. The second holds the metadata of the oldest packet that this packet has superseded, or else its own metadata. The third
+// maps the value's hash to the newest packet with that value. Apply writes these records when the packet is published, because Apply never
+// reads payloads from the log.
 //
-// A packet is outdated if a newer packet has the same value (record.Valued.Outdates). Usually it is superseded as soon
-// as both are published. A packet in flight stays until its lease ends. In a lane with a pending seek or purge, the
-// packet stays until the following comparison (compare.go). Packets with the same value that do not outdate each other
-// are peers. The latest peer counts as the newest packet, and each peer links to the previous peer.
+// A packet is outdated if a newer packet has the same value (record.Valued.Outdates). Usually the outdated packet is superseded as soon as
+// both are published. If it is in flight, it stays until its lease ends. In a lane with a pending seek or purge, the packet stays until the
+// following comparison (compare.go). Two packets with the same value are "peers" if neither is known to be newer. The latest peer counts as
+// the newest packet, and each peer links to the previous peer.
 
 // arrival is a packet that the current publish command has accepted, and that has a NewestBy value in one group.
 type arrival struct {
@@ -77,7 +78,7 @@ func (m *Machine) compareArrivals(r *state.Repo) (err error) {
 	return err
 }
 
-// setValue stores a packet's NewestBy value. v is its previous record, or nil. The count of packets that it has superseded is kept.
+// setValue stores a packet's NewestBy value. v is the packet's previous record, or nil. The count of superseded packets is kept.
 func (s *supersession) setValue(v *record.Valued, p *valuedPacket) *record.Valued {
 	if v == nil {
 		v = &record.Valued{Priority: p.priority, Seq: p.seq, Oldest: p.seq, SinceMs: p.acceptedMs}
@@ -191,7 +192,7 @@ func (s *supersession) finish() (err error) {
 	return nil
 }
 
-// supersedeOutdated runs when a lease has ended. It supersedes those of its unsettled packets for which a newer packet has arrived.
+// supersedeOutdated is called when a lease has ended. It supersedes each unsettled packet of the lease if a newer packet has arrived.
 func (m *Machine) supersedeOutdated(g *state.Group, r *state.Repo, l *state.Lane) error {
 	if l.Valued == 0 || !m.state.Supersedes(g) || g.WillMove(r.ID) {
 		return nil
@@ -213,7 +214,7 @@ func (m *Machine) supersedeOutdated(g *state.Group, r *state.Repo, l *state.Lane
 	return s.finish()
 }
 
-// supersedeRevoked supersedes the packets that newer packets could not replace while leased, after a cancel or erase has revoked the leases.
+// supersedeRevoked is called after a cancel or erase has revoked leases. It supersedes the outdated packets that those leases protected.
 func (m *Machine) supersedeRevoked(r *state.Repo, revoked []Revocation) error {
 	for _, x := range revoked {
 		g := m.state.Group(x.Group)

@@ -23,8 +23,8 @@ func (m *Machine) beginUnordered(r *state.Repo, packetID []byte) {
 	r.LastSeq = Seq(m.state.ForgottenSeq)
 }
 
-// unrecordedSeqs is assumed to exceed the sequences of all unordered repositories that were deleted below LevelCombined, which did not
-// record them. Such a repository uses one sequence for its packet, and one for each next packet and redrive.
+// Below LevelCombined, the sequences of deleted unordered repositories were not recorded. unrecordedSeqs is assumed to exceed them
+// all. Such a repository uses one sequence for its packet, and one for each redrive and each packet that a settlement publishes.
 const unrecordedSeqs = 1_000_000
 
 func (m *Machine) raiseForgottenSeq(seq Seq) {

@@ -11,16 +11,15 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// From LevelManaged on, an id is known for as long as its packet waits. The id stays in its dedup bucket until the
-// bucket expires. If the packet still waits then, housekeeping moves the id to the table of waiting ids
-// (id_carry.go), and deletes it after the packet is finished. Every lookup checks the packet itself, so the answer
-// does not depend on the progress of housekeeping.
+// From LevelManaged on, an id is known for as long as its packet waits. The id stays in its dedup bucket until the bucket expires. If the
+// packet still waits then, housekeeping moves the id to the table of waiting ids (id_carry.go), and deletes it after the packet is
+// finished. Every lookup checks the packet itself, so the answer does not depend on the progress of housekeeping.
 //
-// Writing each id to that table at once would cost a delete for every packet. Copying ids from bucket
-// to bucket would rewrite a stuck backlog's ids in every window.
+// Two designs were rejected. Writing each id to that table at once would need one deletion for every packet. Copying ids from bucket to
+// bucket would rewrite a stuck backlog's ids in every window.
 //
-// From LevelInstantMarks on, a webhook's id is stored directly in the table of waiting ids, and its dedup window starts
-// after WebhookIDMs. It is not stored in a bucket, because all other ids in the bucket would then be kept just as long.
+// From LevelInstantMarks on, a webhook's id is stored directly in the table of waiting ids, and its dedup window starts only after the time
+// WebhookIDMs. The id is not stored in a bucket, because all other ids in the bucket would then be kept just as long.
 
 // WebhookIDMs is the minimum time for which a webhook's id is remembered, because webhook senders retry for up to three days.
 const WebhookIDMs = 4 * day

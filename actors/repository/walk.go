@@ -9,11 +9,11 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// Storing a mark takes one write, for any number of repositories. Walk commands then visit the repositories in
-// name order, and move each lane's cursors. A cursor first moves forward over the packets that the mark skips. For
-// a seek, it then moves back over the stored packets that are queued again. Both moves take several steps, and the
-// group's counts match the cursors after each step. pending_marks.go describes how other commands treat a lane
-// that the walk has not reached.
+// A seek or purge is stored as a "mark". That takes one write, for any number of repositories. Walk commands then
+// visit the repositories in name order, and move each lane's cursors. A cursor first moves forward over the
+// packets that the mark skips. For a seek, it then moves back over the stored packets that are queued again. Both
+// moves take several steps, and the group's counts match the cursors after each step. pending_marks.go describes
+// how other commands treat a lane that the walk has not reached.
 
 // laneMover applies one walk command.
 type laneMover struct {
@@ -230,9 +230,9 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	m, r, l, priority := x.m, x.r, x.l, x.priority
 	span, top := x.kinds.Find(r.ID, priority), m.state.UnreadThrough(x.g, r, l, priority)
-	// Stop if the leader has not read the kinds of all packets that matter, because the cursor may have advanced since it planned this step.
-	// Packets that arrived after the seek do not matter in two cases: if the lane has no record, the filter has rejected them all; and if
-	// they are above the cursor, they are still in the lane.
+	// Stop if the leader has not read the kinds of all relevant packets. This can happen if the cursor has advanced since the step was
+	// planned. Packets that arrived after the seek are irrelevant in two cases. If the lane has no record, the filter has rejected them
+	// all. If they are above the cursor, they are still in the lane.
 	above, err := m.state.ListStored(r, priority, max(span.High, floor), top, 1)
 	if err != nil || len(above) > 0 && ((!l.Unstored || l.Dirty) && above[0].Info.Seq <= l.Cursors[priority] || above[0].Ref.Index <= x.mark.Index) {
 		return false, err

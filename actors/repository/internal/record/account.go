@@ -92,8 +92,8 @@ func (w *Window) Charge(p Period, nowMs int64, n uint64) {
 	}
 }
 
-// Refund subtracts n from the use that was recorded at atMs, unless that has expired. Subtracting from a later time would make the sum too
-// low once the original use expires.
+// Refund subtracts n from the charge that was recorded at atMs, unless that charge has expired. If n were subtracted from a later charge,
+// the sum would be too low after the original charge has expired.
 func (w *Window) Refund(p Period, atMs int64, n uint64) {
 	if i := slices.IndexFunc(*w, func(x windowStep) bool { return p.sameStep(x.atMs, atMs) }); i >= 0 {
 		(*w)[i].n -= min(n, (*w)[i].n)

@@ -14,9 +14,9 @@ type Group struct {
 	StartIndex uint64 // the group does not receive packets of entries up to this index
 	Backfill   []byte // the ready index covers repositories up to this escaped name; nil: all
 	StartCount StartCount
-	// NotWaiting is the number of packets that the partition ever accepted, minus the packets that wait for the group. A publish raises both
-	// numbers, so it need not write this record. For a group with a filter, NotWaiting is the negated waiting count, so that packets which
-	// the filter rejects need no write.
+	// NotWaiting is the number of packets that the partition ever accepted, minus the packets that wait for the group. Publishing a packet
+	// raises both numbers, so this record need not be written. For a group with a filter, NotWaiting is the negated waiting count, so that
+	// packets which the filter rejects need no write.
 	NotWaiting [Priorities]uint64
 	Dead       uint64
 	Removal    Removal

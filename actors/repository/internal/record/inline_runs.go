@@ -7,9 +7,9 @@ import (
 	"github.com/waystation/waystation/internal/decode"
 )
 
-// InlineRuns are single-packet runs stored in the repository's own record, oldest first. With very
-// many repositories most packets arrive alone. A separate record for each would double the writes,
-// because the repository's record is written anyway.
+// InlineRuns are single-packet runs stored in the repository's own record, oldest first. If there
+// are very many repositories, most packets arrive alone. A separate record for each would double
+// the writes, because the repository's record is written anyway.
 //
 // A packet is stored inline only if all retained packets of the repository are inline. So a
 // priority's inline runs always precede its separate runs.

@@ -216,7 +216,7 @@ func (k *Keys) ScheduleTime(id uint64) []byte {
 	return k.keepKeyBuf(AppendU64(k.Table(TableScheduleTime), id))
 }
 
-// Taken returns the key that queues a packet for a group that filters by kind. The repository is first, so that a namespace is one range.
+// Taken returns the key that queues a packet for a group that filters by kind. The repository comes first, so a namespace is one key range.
 func (k *Keys) Taken(g GroupID, repo string, r Priority, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(append(AppendU32(AppendRepo(k.Table(TableTaken), repo), uint32(g)), byte(r)), uint64(s)))
 }

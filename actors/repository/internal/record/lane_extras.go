@@ -12,7 +12,7 @@ type LaneExtras struct {
 	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from LevelCombined on
 }
 
-// Wait identifies a waiting packet, and holds the time since which it, or the oldest packet that it has superseded, has waited.
+// Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
 type Wait struct {
 	Seq     Seq
 	SinceMs int64

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Newest holds the settings of a group that delivers only the newest packet with each value.
+// Newest holds a group's settings for superseding: of the packets with the same NewestBy value, only the newest is delivered.
 type Newest struct {
 	NewestBy       string // "repo", "kind" or "meta:NAME"; empty: no packet is superseded
 	DebounceMs     uint64

@@ -10,7 +10,7 @@ import (
 type Stats struct {
 	PacketCounts // of the default namespace
 	NextBucket   uint32
-	// SweptMs is the packet time at which the next deletion for the size limit continues. No older packet can currently be removed.
+	// SweptMs is the packet time at which the sweep resumes when the partition is too large. No older packet can be removed now.
 	SweptMs int64
 }
 

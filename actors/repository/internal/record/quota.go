@@ -145,7 +145,7 @@ func (l *Loan) Decode(b []byte) error {
 	return nil
 }
 
-// Borrower is the record that the partition that lends a group's limits keeps about one borrowing partition.
+// Borrower is the lender's record of one partition that borrows a part of a group's limits.
 type Borrower struct {
 	Loan
 	// Used is the usage that the partition reported at the log time UsedMs. It can exceed the loan, because a packet may cost more than

@@ -6,7 +6,7 @@ import (
 
 // ScanFloor is a key below which a table, or a group's part of it, has no records. The state keeps
 // a tombstone for each deleted record until a compaction. A scan that starts at the floor does not
-// have to step over them. The floor is not stored; nil is always valid.
+// have to step over these tombstones. The floor is not stored; nil is always valid.
 type ScanFloor []byte
 
 // ScanFunc visits the keys in [lower, upper) in order, until visit returns false.
@@ -19,8 +19,8 @@ func (x *ScanFloor) NoteWrite(key []byte) {
 	}
 }
 
-// Scan visits [lower, upper) of a table; the argument table is the prefix of its keys. It skips the
-// keys below the floor, and raises the floor if it can.
+// Scan visits [lower, upper) of a table; the argument `table` is the table's key prefix. It skips
+// the keys below the floor, and raises the floor if it can.
 func (x *ScanFloor) Scan(scan ScanFunc, table, lower, upper []byte, visit func(key, value []byte) bool) error {
 	first := bytes.Equal(lower, table) // no record precedes the scanned range
 	if bytes.Compare(*x, lower) >= 0 {

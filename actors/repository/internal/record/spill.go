@@ -42,7 +42,7 @@ func PayloadIn(record []byte, ref Ref) (data []byte, ok bool) {
 	return data, true
 }
 
-// BytesIn returns a payload's bytes within a record copied from the log, even if an erase has zeroed them. ok is false if it is not there.
+// BytesIn returns a payload's bytes in a spill record, even if an erase has zeroed them. ok is false if the record lacks the payload.
 func BytesIn(record []byte, ref Ref) (data []byte, ok bool) {
 	if len(record) < 4 {
 		return nil, false

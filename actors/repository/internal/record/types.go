@@ -24,7 +24,7 @@ type GroupID uint32
 // increases within a lane, and has no meaning across lanes.
 type Token uint64
 
-// Priority numbers the priorities in the order of service, from 0 for high. The public enum has other
+// Priority is a priority's rank in the order of service; 0 is high. The public enum has other
 // numbers, because its zero value is NORMAL: convert with PriorityOf and Enum.
 type Priority uint8
 

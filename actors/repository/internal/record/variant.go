@@ -10,9 +10,9 @@ import (
 // HundredPercent is 100 % in hundredths of a percent.
 const HundredPercent = 10_000
 
-// Variant sends a share of a group's repositories to separate workers. The leader decides which
-// worker gets a lane, and no delivery guarantee depends on that. Only metadata matches are
-// replicated, so that they survive a change of leader: see state.Lane.MatchesVariant.
+// Variant sends a share of a group's repositories to separate workers. The leader decides which worker gets a
+// lane, and no delivery guarantee depends on that. Only one fact is replicated: whether a lane has matched
+// the variant's metadata. That fact therefore survives a change of leader: see state.Lane.MatchesVariant.
 type Variant struct {
 	// Name is the variant name that the workers announce; empty: the group has no variant.
 	Name string

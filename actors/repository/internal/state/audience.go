@@ -132,7 +132,7 @@ func (ns *Namespace) AudienceOf(r *Repo) *Audience {
 	return r.audience
 }
 
-// GroupsOfKind returns the groups in a whose kind filter matches the given kind. The result is split into two lists.
+// GroupsOfKind returns the audience's groups whose filters match the given kind. The result is split into two lists.
 func (a *Audience) GroupsOfKind(kind []byte) (lists [2][]*Group) {
 	for i, x := range [...]*kindIndex{a.Index.Kinds, a.Kinds} {
 		if x != nil {

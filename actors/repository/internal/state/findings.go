@@ -72,7 +72,7 @@ func (s *KindSpan) AddValue(seq record.Seq, c Comparison, raw []byte) {
 // KindFindings lists the stored packets whose kinds match a group's filter. It is sorted by repository and priority.
 type KindFindings []KindSpan
 
-// KindSpan lists in Taken which of a priority's stored packets in (Low, High] match a group's filter.
+// KindSpan covers a priority's stored packets in (Low, High]. Its field Taken lists the packets that match a group's filter.
 type KindSpan struct {
 	Repo      string
 	Priority  record.Priority

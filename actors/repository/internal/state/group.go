@@ -48,9 +48,9 @@ func (g *Group) IsDormant() bool {
 	return g.Backfill != nil && len(g.Backfill) == 0 && g.CanBeDormant()
 }
 
-// CanBeDormant reports whether a publish may skip updating the group's lanes while it has no workers. It may not if the group skips old
-// packets, has a filter or routes by metadata, because these need lane records. It may not with a time to live either, because expired
-// packets are found through the index of ready lanes.
+// CanBeDormant reports whether Apply may skip updating the group's lanes while the group has no workers. It is false if the group skips
+// old packets, has a filter or routes by metadata, because these features need lane records. It is also false if the group has a time
+// to live, because expired packets are found through the index of ready lanes.
 func (g *Group) CanBeDormant() bool {
 	return g.Cfg.Start == record.StartEarliest && !g.IsFiltered() && g.Cfg.Variant.MatchName == "" && g.Cfg.TimeToLiveMs == 0
 }

@@ -50,7 +50,7 @@ func (ns *Namespace) RemoveGroup(g *Group) {
 	ns.Summarise(g)
 }
 
-// Summarise updates the counts of active groups and the list of groups that need maintenance. It reports whether g has changed them.
+// Summarise updates the counts of active groups and the list of groups that need maintenance. It reports whether g's state has changed.
 func (s *groupSummary) Summarise(g *Group) bool {
 	old, live := g.Summarised, g.Removal.Since == 0
 	now := summarisedGroup{active: live && !g.IsDormant(), Maintained: live && g.needsMaintenance(), Dead: old.Dead}

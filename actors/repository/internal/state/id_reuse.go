@@ -69,9 +69,9 @@ func (st *Partition) waitsOrIsDone(g *Group, r *Repo, seq record.Seq, now int64)
 // must therefore not count as a duplicate. To detect this case, the latest packet with each value is recorded like a packet id. Recording
 // starts at the first packet with a content-derived id.
 
-// LatestID returns the id under which a group records the latest packet with p's value. The id differs for each step in
-// a chain of next packets. It also differs for each version of the settings, because packets that arrive under another
-// NewestBy do not update this record. No sender can use such an id, because it is not UTF-8.
+// LatestID returns the id under which a group records the latest packet with p's value. If settlements publish a chain
+// of packets, the id differs for each step. It also differs for each version of the settings, because packets that
+// arrive under another NewestBy do not update this record. No sender can use such an id, because it is not UTF-8.
 func LatestID(g *Group, hash record.ValueHash, p *wire.Packet) []byte {
 	id := append(binary.BigEndian.AppendUint32([]byte{0xff}, uint32(g.Cfg.ID)), hash[:]...)
 	if id = binary.BigEndian.AppendUint32(id, uint32(g.Cfg.Version)); p.Depth > 0 {

@@ -117,7 +117,7 @@ func (l *Lane) PriorityOrder(r *Repo, inTurn bool) (order [record.Priorities]rec
 	return order, mixed
 }
 
-// AdvanceTurn moves on in the cycle by which the lane's priorities take turns. A grant that ignored the cycle restarts it.
+// AdvanceTurn advances the cycle in which the lane's priorities take turns. After a grant that ignored the cycle, the cycle restarts.
 func (l *Lane) AdvanceTurn(inTurn bool) {
 	if !inTurn {
 		l.PriorityTurn = 0

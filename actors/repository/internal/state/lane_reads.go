@@ -50,9 +50,9 @@ func (st *Partition) CachedLane(g *Group, r *Repo) (*Lane, error) {
 	return l, nil
 }
 
-// InitCursors sets the cursors of a lane without a record. With StartEarliest, all retained packets wait. With StartLatest nothing waits,
-// because the first packet after the group's start would have created a record. The same holds for a group with a filter: a background pass
-// queues its older packets.
+// InitCursors sets the cursors of a lane without a record. With StartEarliest, all retained packets wait. With StartLatest, no packet
+// waits, because the first packet after the group's start would have created a record. The same holds for a group with a filter: a
+// background pass queues its older packets.
 func (st *Partition) InitCursors(g *Group, r *Repo, l *Lane) error {
 	for priority := range record.Priority(record.Priorities) {
 		s := &r.Priorities[priority]

@@ -73,7 +73,7 @@ func (g *Group) Allowance(now int64) Allowance {
 	return a
 }
 
-// leaseReportMs is how long the lending partition believes a report that another partition has more leases than it has borrowed for.
+// leaseReportMs is how long the lender trusts a partition's report that its leases exceed its loan.
 const leaseReportMs = record.Minute
 
 // ReportedUse returns the usage that a partition has reported, without the expired amounts. Reports expire

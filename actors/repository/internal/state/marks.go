@@ -23,7 +23,7 @@ func (st *Partition) Skips(x *record.Mark, l *Lane, priority record.Priority, p 
 }
 
 // AfterMarks reports whether a stored packet will wait in a lane once all unfinished seeks and purges are done. The last argument says
-// whether the packet waits now. If one of them removes the packet from the group, the second result gives the cause.
+// whether the packet waits now. If a seek or purge removes the packet from the group, the second result gives the cause.
 //
 // If in doubt, it reports that the packet waits: it assumes that a seek takes every kind, and that every packet is still stored.
 func (st *Partition) AfterMarks(g *Group, r *Repo, l *Lane, priority record.Priority, p *record.Packet, waits bool) (willWait bool, skipped SkipCause) {
@@ -71,8 +71,8 @@ func (st *Partition) SeekEndsParking(g *Group, r *Repo) bool {
 	return st.LevelInstantMarks() && g.HeldFromMs(r.ID) != notHeld
 }
 
-// waitsAfterMarks reports whether any group will wait for a packet after all unfinished seeks and purges, and otherwise whether one of them
-// skips it. Both results are false if no seek or purge is unfinished.
+// waitsAfterMarks reports whether any group will wait for a packet after all unfinished seeks and purges. If not, the second result says
+// whether a seek or purge skips the packet. Both results are false if no seek or purge is unfinished.
 func (st *Partition) waitsAfterMarks(r *Repo, priority record.Priority, p *record.Packet) (waits, skipped bool, err error) {
 	walking := st.NamespaceOf(r).Selection.Walking
 	if !st.LevelInstantMarks() || len(walking) == 0 {

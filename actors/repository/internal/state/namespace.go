@@ -25,9 +25,9 @@ func (ns *Namespace) StoredBytes() uint64 { return ns.Counts.Bytes + ns.Usage.De
 
 func (ns *Namespace) hasDiskLimit() bool { return ns.Limits.DiskBytes != 0 && !ns.IsDropped() }
 
-// HasRoomFor reports whether a packet fits into the namespace's disk limit, not counting the bytes that could be evicted. The last argument
-// is the bytes that a full backlog is about to evict; they are not subtracted twice. An empty namespace accepts any packet, because
-// otherwise a packet larger than the limit would be refused on every retry.
+// HasRoomFor reports whether a packet fits into the namespace's disk limit, not counting the bytes that could be evicted. `freed` is the
+// number of bytes that a full backlog is about to evict. These bytes are subtracted only once. An empty namespace accepts any packet,
+// because otherwise a packet larger than the limit would be refused on every retry.
 func (ns *Namespace) HasRoomFor(bytes int, freed uint64) bool {
 	if ns.Limits.DiskBytes == 0 {
 		return true

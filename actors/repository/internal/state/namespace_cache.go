@@ -22,7 +22,7 @@ type NamespaceCache struct {
 
 type NamespaceSlot struct {
 	ID namespace.ID
-	// Saved before the namespace was encoded: how many filtered groups one packet can match at most, and whether all metrics are 0.
+	// FilteredTakers is the most filtered groups that one packet can match. Quiet means that all metrics are 0. Both are set on packing.
 	FilteredTakers uint16
 	Quiet          bool
 	// Packed is the namespace's record followed by those of its groups, each with its length. It is

@@ -160,7 +160,7 @@ func (st *Partition) GroupsToReport() iter.Seq[*Group] {
 	}
 }
 
-// KeptDue returns the namespace whose settled packets have been past their keep time the longest. It rounds to whole seconds, because
+// KeptDue returns the namespace whose settled packets are the most overdue for deletion. It rounds to whole seconds, because
 // otherwise a busy partition would need a new command every millisecond.
 func (st *Partition) KeptDue(now int64) (id namespace.ID, due bool) {
 	if len(st.KeptQueue) == 0 || st.KeptQueue[0].AtMs > now-now%record.Second {

@@ -72,7 +72,8 @@ func SuccessorIn(list []*record.Valued, v *record.Valued) *record.Valued {
 	return nil
 }
 
-// IsOutdated reports whether a newer packet has the same NewestBy value as a leased packet, which then must not become a dead letter.
+// IsOutdated reports whether a newer packet has the same NewestBy value as a leased packet. An outdated packet must not
+// become a dead letter.
 func (st *Partition) IsOutdated(g *Group, r *Repo, l *Lane, seq record.Seq) (bool, error) {
 	if !st.Supersedes(g) || !st.LevelCombined() {
 		return false, nil
@@ -114,12 +115,12 @@ type GrantedPacket struct {
 	Replaces   *Replaced  // the packets that this packet has superseded, or nil
 }
 
-// A successor is a packet that has superseded another. It waits at the end of its lane. If packets arrive steadily, it might never become the head, because
-// debounced packets with other NewestBy values are ahead of it. So at LevelCombined and above, when a successor has waited for
-// DebounceMaxMs, the debounce of all packets ahead of it ends too.
+// A successor is a packet that has superseded another packet. A successor waits at the end of its lane. If packets arrive steadily, it
+// might never become the head, because debounced packets with other NewestBy values are ahead of it. So at LevelCombined and above, when a
+// successor has waited for DebounceMaxMs, the debounce of all packets ahead of it ends too.
 //
-// A lane records only the successor that has waited longest. When this packet leaves the lane, the next new
-// successor is recorded instead. If no more packets arrive, the normal debounce ends each successor's wait.
+// A lane records only the successor that has waited longest. When this packet leaves the lane, the next new successor is recorded instead.
+// If no more packets arrive, the normal debounce ends each successor's wait.
 
 // DebouncedUntil returns the log time at which a packet's debounce ends, or 0 if the packet is not debounced.
 func (st *Partition) DebouncedUntil(g *Group, r *Repo, l *Lane, priority record.Priority, seq record.Seq, acceptedMs int64) (int64, error) {

@@ -201,8 +201,8 @@ const SpellingSeparator = 0xff
 // indexes, so a lease token from before is never issued again.
 const RecoveryIndexGap = 1 << 40
 
-// SeqFloor returns the value above which the entry at index assigns sequences. It is 0 before the
-// first recovery or restore, and rises with each one (see RecoveryIndexGap). So no repository
-// reuses a sequence that lost replicas assigned, even a repository that only they knew.
-// meta.FeatureNumbers excludes builds that lack this rule from the cluster.
+// SeqFloor returns the value above which the entry with the given index assigns sequences. The
+// value is 0 at first, and rises with each recovery or restore (see RecoveryIndexGap). So a
+// sequence that lost replicas have assigned is never reused, even if only those replicas knew the
+// repository. meta.FeatureNumbers excludes builds that lack this rule from the cluster.
 func SeqFloor(index uint64) record.Seq { return record.Seq(index &^ (RecoveryIndexGap - 1)) }

@@ -36,8 +36,8 @@ func (st *Partition) IterateRuns(r *Repo, l *Lane, priority record.Priority, fro
 	return w
 }
 
-// RunOwner says whose decoded runs are in the shared cache, so that they can be reused. r is nil if they may be outdated. Without reuse, a
-// command that removes packets one by one would decode a run of thousands of packets again for each packet.
+// RunOwner identifies the decoded runs in the shared cache, so that they can be reused. r is nil if the runs may be outdated. Without
+// reuse, a command that removes packets one by one would decode a run of thousands of packets again for each packet.
 type RunOwner struct {
 	r        *Repo
 	priority record.Priority

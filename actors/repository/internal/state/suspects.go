@@ -16,8 +16,8 @@ const (
 	MaxSuspects = 32
 	// LongDelayMs is the minimum remaining delay or back-off at which a lane may count as stuck.
 	LongDelayMs = record.Minute
-	// Each failure keeps a lane on the list of possibly stuck lanes for another suspectWeightMs, so that single failures do not displace a
-	// lane that keeps failing. A lane that waits for an operator counts as having LastingSuspect failures.
+	// Each failure adds the time suspectWeightMs to a lane's stay on the list of suspects. So a lane with a single failure does not
+	// displace a lane that fails repeatedly. A lane that waits for an operator counts as having LastingSuspect failures.
 	suspectWeightMs = 10 * record.Second
 	LastingSuspect  = 60
 )

@@ -210,7 +210,7 @@ const (
 	// MaxKeptPerRange limits how many sequences one record of settled but still stored packets covers. It bounds the work for one record, and
 	// the search for a packet's record.
 	MaxKeptPerRange = 64
-	// HeldRecheckMs is how often packets are examined again whose deletion waits for an unfinished seek.
+	// HeldRecheckMs is how often a packet is examined again while an unfinished seek delays its deletion.
 	HeldRecheckMs = record.Second
 	// KeptAgePrefix is the number of bytes that precede the time in a key of the index of kept packets.
 	KeptAgePrefix = 3 + 4

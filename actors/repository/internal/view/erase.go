@@ -107,9 +107,9 @@ func (m *View) LostSinceErase(id record.GroupID, repo []byte, token record.Token
 	return err == nil && (l.Token != token || seq <= l.Cursors[l.LeasePriority]) // a read error is left for Apply to report
 }
 
-// StripResend removes the payload and its checksums from a packet whose position is already used, or whose id
-// belongs to an erased packet. Apply needs only the position or the id to answer. If their records have expired
-// meanwhile, Apply refuses the packet with Void. The last argument is the caller's current time.
+// StripResend removes the payload and its checksums from a packet whose position is already used, or whose id belongs
+// to an erased packet. Apply needs only the position or the id to answer. If the record of that position or id has
+// expired meanwhile, Apply refuses the packet with Void. The last argument is the caller's current time.
 func (m *View) StripResend(repo []byte, p *PublishPacket, now int64) {
 	if !m.state.LevelCombined() {
 		return

@@ -34,8 +34,8 @@ func (m *View) GroupProgress(id record.GroupID) (x GroupProgress, ok bool) {
 	return GroupProgress{Unsettled: m.unsettledTotal(g), Final: g.IsCountFinal(), Walking: g.IsWalking(), Index: m.state.Applied, AtMs: m.state.LogTimeMs}, true
 }
 
-// HasMark reports whether a seek or purge request is among the group's last MaxPendingMarks. If it returns false after the request's entry
-// was applied, the request was ignored: the group is unknown, or has too many unfinished seeks and purges.
+// HasMark reports whether a seek or purge request is among the group's last MaxPendingMarks requests. If it returns false after the
+// request's entry was applied, the request was ignored: the group is unknown, or has too many unfinished seeks and purges.
 func (m *View) HasMark(id record.GroupID, request uint64) bool {
 	g := m.state.Group(id)
 	return g != nil && g.Walk != nil && slices.Contains(g.Walk.Requests, request)
@@ -144,8 +144,8 @@ type GroupFlow struct {
 	Unsettled uint64
 }
 
-// GroupFlows visits the groups whose counts may have changed since the given applied index. If the index is 0, it visits
-// all groups. It returns the index for the next call, and expands no namespace. The callback must not use the View.
+// GroupFlows visits the groups whose counts may have changed since the given applied index. If the index is 0, it visits all
+// groups. It returns the index for the next call, and does not decode idle namespaces. The callback must not use the View.
 func (m *View) GroupFlows(since uint64, visit func(GroupFlow)) (applied uint64) {
 	visitAll := func(ns *state.Namespace) {
 		var accepted uint64

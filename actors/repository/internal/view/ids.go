@@ -56,8 +56,8 @@ func originOf(payload []byte) wire.Place {
 	return wire.ParsePlace(string(wire.ProvenanceOf(payload).Origin))
 }
 
-// IsRenewed reports whether p would be accepted as a new packet although its content-derived id is known. Expiry is judged at the given
-// time, or at the log time if that is later.
+// IsRenewed reports whether p would be accepted as a new packet although its content-derived id is known. The id's expiry is checked at
+// the given time, or at the log time if that is later.
 func (m *View) IsRenewed(repo []byte, p *wire.Packet, now int64) (bool, error) {
 	defer m.state.Repos.Trim()
 	now = max(now, m.state.LogTimeMs)

@@ -15,7 +15,7 @@ type LanePacket struct {
 	AcceptedMs int64
 	// FirstSeq is the sequence under which a redriven packet was published, or 0.
 	FirstSeq record.Seq
-	// The times at which the packet's delivery delay, debounce and retry back-off end. Each is 0 if it does not apply.
+	// These fields hold the ends of the packet's delivery delay, debounce and retry back-off. Each is 0 if it does not apply.
 	DeliverAtMs, DebounceMs, RetryMs int64
 	Leased, Blocks                   bool
 	Attempts                         uint32
@@ -36,7 +36,7 @@ func (m *View) LanePackets(id record.GroupID, repo []byte, first, last record.Se
 	return dst, nil
 }
 
-// LanePacket describes one packet as a group sees it. Results expire by the given time, or by the log time if that is later.
+// LanePacket describes one packet as a group sees it. It checks a result's expiry at the given time, or at the log time if that is later.
 func (m *View) LanePacket(id record.GroupID, repo []byte, seq record.Seq, now int64) (x LanePacket, err error) {
 	if x.Status, err = m.PacketStatus(id, repo, seq, now); err != nil {
 		return x, err
@@ -91,8 +91,8 @@ func (m *View) describeWaiting(g *state.Group, r *state.Repo, l *state.Lane, x *
 	return err
 }
 
-// describeEndedRedrive completes x for a finished packet whose sequence a redrive assigned. Only one group received that packet, and the
-// state does not record which. So with several groups, the packet is reported as done only if this group has a result.
+// describeEndedRedrive completes x for a finished packet that got its sequence from a redrive. Only one group received that packet, and
+// the state does not record which group. So with several groups, the packet is reported as done only if this group has a result.
 func (m *View) describeEndedRedrive(g *state.Group, r *state.Repo, now int64, x *LanePacket) error {
 	first, err := m.PublishedSeq([]byte(r.ID), x.Status.Seq)
 	if err != nil || first == x.Status.Seq {

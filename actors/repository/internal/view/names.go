@@ -65,11 +65,11 @@ func (m *View) FindIDIn(r *NamedRepo, id []byte, now int64) (seq record.Seq, err
 	return seq, err
 }
 
-// From LevelCorrected on, a new repository cannot have a name that package internal/protocol/reponame
-// rejects. The leader checks names, because the Unicode tables depend on the Go version, and sets
-// PublishPacket.RequireRepo on packets with such a name. Apply accepts those only for an existing
-// repository. So once the level is applied, the set of repositories with such names cannot grow. A
-// caller that finds no repository under a spelling may use the composed name from then on.
+// From LevelCorrected on, a new repository cannot have a name that package internal/protocol/reponame rejects. Apply
+// cannot check names, because the Unicode tables depend on the Go version. So the leader checks them, and sets
+// PublishPacket.RequireRepo on each packet with a rejected name. Apply accepts such a packet only for an existing
+// repository. Once the level is applied, the set of repositories with such names cannot grow. From then on, if a caller
+// finds no repository with such a name, it may use the name's composed Unicode form.
 
 // Spelling says whether a repository exists under a name that is not allowed for new repositories.
 type Spelling uint8

@@ -6,7 +6,7 @@ import (
 )
 
 // PacketStatus returns a packet's state in a group, as if all pending seeks and purges were complete. It returns StateUnknown for an
-// unknown group. Results expire by the given time, or by the log time if that is later.
+// unknown group. A result's expiry is checked at the given time, or at the log time if that is later.
 func (m *View) PacketStatus(id record.GroupID, repo []byte, seq record.Seq, now int64) (x state.PacketStatus, err error) {
 	g := m.state.Group(id)
 	if g == nil || seq == 0 {

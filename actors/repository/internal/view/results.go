@@ -9,8 +9,8 @@ import (
 )
 
 // ResultOf returns a copy of the group's result for a packet. An expired result is not found, even if it is still
-// stored. The last argument is the caller's current time. Expiry uses this time if it is later than the log time,
-// because log time does not advance in an idle partition.
+// stored. The last argument is the caller's current time. The result's expiry is checked at this time if it is
+// later than the log time, because log time does not advance in an idle partition.
 //
 // Call [View.PacketStatus] first, because the result is outdated if a seek has queued the packet again.
 func (m *View) ResultOf(id record.GroupID, repo []byte, seq record.Seq, now int64) (x state.Result, ok bool, err error) {
@@ -18,9 +18,9 @@ func (m *View) ResultOf(id record.GroupID, repo []byte, seq record.Seq, now int6
 	return x, ok && x.Skipped == 0, err
 }
 
-// Withdrawn reports how an operator removed a packet, so that a resend can be answered: "cancelled", "erased", "deleted", or the name of a
-// SkipCause together with the stored name of the first affected group. It returns "" if the packet was not removed. Records expire by the
-// given time, or by the log time if that is later.
+// Withdrawn reports how an operator removed a packet, so that a resend can be answered. The cause is "cancelled", "erased", "deleted", or
+// the name of a SkipCause. A SkipCause comes with the stored name of the first affected group. The cause is "" if the packet was not
+// removed. A record's expiry is checked at the given time, or at the log time if that is later.
 func (m *View) Withdrawn(repo []byte, seq record.Seq, now int64) (how, group string, err error) {
 	if !m.state.LevelManaged() {
 		return "", "", nil
@@ -68,8 +68,8 @@ type Output struct {
 }
 
 // Output returns a copy of at most maxBytes of a packet's output in a group. The copy starts at offset if the stored
-// output belongs to the given run, and otherwise at the first byte. seq is any sequence that the packet has or had.
-// Output that has expired by the given time is not returned, unless the packet still waits.
+// output belongs to the attempt whose token is `run`, and otherwise at the first byte. seq is any sequence that the
+// packet has or had. Output that has expired by the given time is not returned, unless the packet still waits.
 func (m *View) Output(id record.GroupID, repo []byte, seq record.Seq, run record.Token, offset uint64, maxBytes int, now int64) (x Output, err error) {
 	if seq, err = m.PublishedSeq(repo, seq); err != nil {
 		return x, err

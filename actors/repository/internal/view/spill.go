@@ -91,13 +91,13 @@ const (
 	sampledRuns   = 16
 )
 
-// SpillableIndex returns the highest index, at most upTo, through which the log is cheap to spill:
-// at most about an eighth of its unspilled runs are still referenced. It examines a limited number
-// of entries per call. Spill those, then call it again with the same upTo. Call it from the apply
-// loop, between entries.
+// SpillableIndex returns the highest index, at most upTo, through which the log is cheap to spill. That means that
+// at most about an eighth of the unspilled runs are still referenced. The method examines a limited number of
+// entries per call. Spill those entries, and then call it again with the same upTo. Call it from the apply loop,
+// between entries.
 //
-// If byPackets is set, it counts packets instead of runs. A busy repository's backlog then stays in the log, because
-// it has many packets but only one run per entry. The workers will soon settle these packets.
+// If byPackets is set, SpillableIndex counts packets instead of runs. A busy repository's backlog then stays in the
+// log, because it has many packets but only one run per entry. The workers will soon settle these packets.
 func (m *View) SpillableIndex(upTo uint64, byPackets bool) (uint64, error) {
 	defer m.state.UseNearReader()()
 	s := &m.state.SpillSurvey

@@ -104,8 +104,8 @@ func (m *View) Receipt(repo, producer []byte, epoch, position uint64) (record.Se
 	return res.Seq, res.Code, nil
 }
 
-// FindID looks up a packet id. An id is found within the dedup window, and for as long as its packet waits. The window is judged at the
-// given time, or at the log time if that is later.
+// FindID looks up a packet id. An id is found within the dedup window, and for as long as its packet waits. The id's age is measured at
+// the given time, or at the log time if that is later.
 func (m *View) FindID(repo, id []byte, now int64) (seq record.Seq, contentCRC uint32, found bool, err error) {
 	defer m.state.Repos.Trim()
 	x, found, err := m.state.FindID(string(repo), id, max(now, m.state.LogTimeMs))

@@ -9,12 +9,12 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// WalkStep is the next command of a group's walk. Get it from [View.PlanWalk], call ReadKinds, and
-// propose it with EntryBuilder.AddWalk. A step that is outdated, or is applied twice, does no harm.
+// WalkStep is the next command of a group's walk: a background pass over its lanes. Get the step from [View.PlanWalk],
+// call ReadKinds, and propose it with EntryBuilder.AddWalk. A step that is outdated, or is applied twice, does no harm.
 //
-// Apply never reads the log, so it cannot know the kinds of stored packets. For a group that filters by
-// kind, the step therefore says which of the packets at the walk's position the group takes. For a
-// comparison (see compare.go in package repository), the step carries the packets' values.
+// Apply never reads the log, so it cannot know the kinds of stored packets. For a group that filters by kind, the step
+// therefore lists the packets at the walk's position that match the filter. For a comparison (see compare.go in package
+// repository), the step carries the packets' NewestBy values.
 type WalkStep struct {
 	Group record.GroupID
 
@@ -132,12 +132,12 @@ func (p *walkPlanner) addSpan(s state.KindSpan, packets []record.Packet) {
 // NeedsPayloads reports whether ReadKinds has payloads to read.
 func (s *WalkStep) NeedsPayloads() bool { return len(s.unread) > 0 }
 
-// ReadKinds reads the step's payloads, and decides which of the packets the group takes. It needs no
-// lock on the Machine, and does not keep a payload. After an error the step must not be proposed.
+// ReadKinds reads the step's payloads, and decides which of the packets the group takes. It needs no lock on
+// the Machine, and does not keep a payload. After an error the step must not be proposed.
 //
-// The read function returns nil and no error for a payload that is deleted or permanently damaged. If the
-// packet is still stored, the group takes it and the delivery reports the damage, because skipping could lose
-// a packet unnoticed. In a comparison such a packet has no value.
+// The function `read` returns nil and no error for a payload that is deleted or permanently damaged. If the
+// packet is still stored, the group takes it, and the damage is reported at delivery. Otherwise the packet
+// could be lost unnoticed. In a comparison, such a packet has no value.
 func (s *WalkStep) ReadKinds(read func(record.Ref) ([]byte, error)) error {
 	for i, packets := range s.unread {
 		span := &s.Kinds[i]

@@ -26,9 +26,10 @@ func (m *View) GroupsToWatch() []GroupTotal {
 	return list
 }
 
-// LanesToWatch returns repositories in which a group may be stuck, at a cost that does not depend on their total number. It returns up to
-// `limit` with a long delay, up to `limit` with dead letters, and the next `front` ready ones of each priority. A name may occur twice. The
-// second result is true if stuck repositories may be missing, because a list was full.
+// LanesToWatch returns repositories in which a group may be stuck, at a cost that does not depend on their total number. The result joins
+// three lists: repositories with a long delay, those with dead letters, and the next ready ones. The first two lists have at most `limit`
+// names each. The third has at most `front` names per priority. A name may occur twice. The second result is true if stuck repositories may
+// be missing, because a list was full.
 func (m *View) LanesToWatch(id record.GroupID, now int64, limit, front int) (names []string, capped bool, err error) {
 	g := m.state.Group(id)
 	if g == nil {
