@@ -32,8 +32,8 @@ const (
 	noLingerPackets = 64
 	// steadyFlowPackets is the number of packets per beat below which lingering does not pay.
 	steadyFlowPackets = 8
-	// noFollowerFlowPackets is the number of packets per beat from which a partition without followers delays proposals to batch them. Its
-	// entries are cheap, so batching helps only when the CPU is likely to be saturated.
+	// A partition without followers delays proposals to batch them if it gets at least noFollowerFlowPackets packets per beat. Its entries
+	// are cheap, so batching helps only when the CPU is likely to be saturated.
 	noFollowerFlowPackets = 48
 	// beatGraceDivisor: during the first 1/n of a beat, a partition may still propose in that beat.
 	beatGraceDivisor = 2

@@ -48,7 +48,7 @@ func (e *entry) commitSpan(x *timing.Packet, repo string, arrived time.Duration)
 	return &timing.Span{Stage: timing.Commit, Packet: x, Start: end.Add(arrived - e.times.done), End: end, Partition: e.partition.id, Repo: repo}
 }
 
-// traceNext records the commit span of a next packet, which was published by one of e's settlements.
+// traceNext records the commit span of a packet that was published by one of e's settlements.
 func (e *entry) traceNext(tracer timing.Tracer, repo, raw []byte) {
 	var p wire.Packet
 	if p.Parse(raw) != nil {

@@ -6,10 +6,10 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// The leader must keep an erased packet's bytes out of all later entries, because a scrub cleans the log only up to
-// the erase. Apply cannot do this, because it runs after the log has stored the entry. So the leader builds no entry
-// while an erase is in flight (mayPropose), and checks each command that could carry erased bytes. This file checks
-// settlements and resends. Live output and comparison steps are checked in the functions that are passed to Command.
+// After an erase, a scrub removes the packet's bytes from the log, but only up to the erase's entry. So the leader must keep
+// those bytes out of all later entries. Apply cannot filter them, because it runs after the log has stored the entry. So the
+// leader builds no entry while an erase is in flight (mayPropose), and checks each command that could carry erased bytes. This
+// file checks settlements and resends. Live output and comparison steps are checked in the functions that are passed to Command.
 
 // filterSettle checks which packets of s may have been erased. The returned settlement has no result, next packet or error text for those packets.
 func (p *Partition) filterSettle(s *repository.Settle) *repository.Settle {

@@ -65,7 +65,8 @@ type PublishResult struct {
 	// group. DeadSeq is the dead letter's sequence.
 	DeadGroup string
 	DeadSeq   repository.Seq
-	// Withdrawn is set for a duplicate of a packet that was cancelled, erased, purged, skipped or discarded. It starts with that cause.
+	// Withdrawn is set for a duplicate of a packet that was cancelled, erased, purged, skipped or discarded. The text
+	// starts with the cause.
 	Withdrawn string
 	// Refusal is nil for a receipt.
 	Refusal *refuse.Refusal

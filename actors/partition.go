@@ -239,8 +239,8 @@ func (p *Partition) queuedPackets(r *activeRepo) int {
 	return r.flow.Len()
 }
 
-// notifyLocked releases p.mu, and wakes the loop if it is idle, or if it waits for a fuller entry and should propose now. If the loop is
-// not allowed to propose yet, it is woken later, when an entry finishes or by its timer.
+// notifyLocked releases p.mu and wakes an idle loop. It also wakes a loop that waits for a fuller entry, if that entry should be
+// proposed now. If the loop is not allowed to propose yet, a finished entry or the loop's timer wakes it later.
 func (p *Partition) notifyLocked(urgent bool) {
 	notify := p.idle || p.lingering && (urgent || p.pendingLocked() >= noLingerPackets)
 	if notify {

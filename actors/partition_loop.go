@@ -29,42 +29,42 @@ type partitionLoop struct {
 	backlogMessages map[string]cachedMessage
 }
 
-// run is the partition loop. It turns the queued packets and commands of a partition into raft
-// entries, and the entries' results into answers.
+// run is the partition loop. It builds raft entries from a partition's queued packets and commands. It then
+// answers the callers with the entries' results.
 //
-// Actors queue packets (queuePackets), and package delivery queues settlements, grants and
-// maintenance (Settle, Grant, Command). These callers only append under p.mu. One goroutine does
-// the rest, so entries need no further locking and all callbacks run in log order.
+// Actors queue packets (queuePackets), and package delivery queues settlements, grants and maintenance
+// (Settle, Grant, Command). These callers only append under p.mu. One goroutine does the rest, so entries
+// need no further locking and all callbacks run in log order.
 //
-// On a local network one entry is in flight. Whatever is queued during its round trip becomes the next
-// entry, so entries grow with the load and no timer sets their size. If the majority is far, several are
-// in flight (pipeline.go). They are finished in the order in which they were proposed.
+// On a local network, one entry is in flight. Whatever is queued during its round trip becomes the next
+// entry, so entries grow with the load and no timer sets their size. If the majority of the replicas is far
+// away, several entries are in flight (pipeline.go). They are finished in the order in which they were
+// proposed.
 //
-// Each pass of the loop takes these steps:
+// Each iteration of the loop takes these steps:
 //
-//  1. finishEntry: when the Proposer has reported on the oldest entry, answer its
-//     settlements and grants, and report the lanes that became ready. This comes
-//     first so that the grants which follow can join the very next entry.
-//  2. applyLeadershipChanges: at the end of a term, refuse what is queued and
-//     stop all actors, whose filters are valid for one term only.
-//  3. propose: fill the next entry. Commands get about half of it, settlements
-//     before grants, so that a lane can be settled and granted again in one
-//     entry. The batcher fills the rest fairly from all repositories. A small
-//     entry may linger until the node's next beat, to share an fsync (beat.go).
-//     If workers are waiting, the listener adds grants for the entry's own
-//     packets. Encoding packs or copies the packets, which frees their frames and budget.
-//  4. answerFinishedEntry: send the receipts of the finished entry. This is the
-//     slowest step, so it runs while the next entry is being replicated.
+//  1. finishEntry: when the Proposer has reported on the oldest entry, answer its settlements and grants, and
+//     report the lanes that became ready. This comes first so that the grants which follow can join the very
+//     next entry.
+//  2. applyLeadershipChanges: at the end of a term, refuse all queued requests and stop all actors. The
+//     actors' duplicate filters are valid for one term only.
+//  3. propose: fill the next entry. Commands get about half of the entry. Settlements come before grants, so
+//     that a lane can be settled and granted again in one entry. The batcher fills the rest fairly from all
+//     repositories. A small entry may wait for the node's next beat (a periodic tick), so that several
+//     partitions share an fsync (beat.go). If workers are waiting, the listener adds grants for the entry's
+//     own packets. The packets are compressed or copied into the entry, which frees their frames and their
+//     memory budget.
+//  4. answerFinishedEntry: send the receipts of the finished entry. This is the slowest step, so it runs
+//     while the next entry is being replicated.
 //
-// The loop decides nothing about a packet: Apply assigns sequences and detects duplicates,
-// identically on every replica. The loop sends receipts straight to the sinks, not through the
-// actors. A receipt therefore survives an actor's panic, and costs no wake-up of the actor, which
-// reads the outcomes before its next batch.
+// The loop decides nothing about a packet: Apply assigns sequences and detects duplicates, identically on
+// every replica. The loop sends receipts straight to the sinks, not through the actors. A receipt therefore
+// survives an actor's panic, and does not wake the actor. The actor reads the outcomes before its next batch.
 //
-// An entry ends in one of three ways. If it was applied, each packet has its outcome. If it was
-// certainly not proposed, or was voided because the term had changed, its packets are refused and
-// can simply be sent again. Otherwise the outcome is unknown, and the sender must resend with the
-// same id or position, so that Apply recognises a duplicate.
+// An entry ends in one of three ways. If it was applied, each packet has its outcome. If it was certainly not
+// proposed, or was ignored because the term had changed, its packets are refused and can simply be sent
+// again. In all other cases the outcome is unknown. The sender must then resend with the same id or position,
+// so that Apply recognises a duplicate.
 func (p *Partition) run() {
 	for {
 		if !p.loop.pipeline.oldestIsReported() {

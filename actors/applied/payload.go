@@ -61,9 +61,9 @@ func (s *State) StoredPayload(ref repository.Ref, dst []byte) ([]byte, error) {
 	return dst, err
 }
 
-// PayloadSpan reads several payloads of one run without unpacking them, and appends their whole byte range, including
-// any gaps, to dst. refs must be in ascending order. The result is false if a payload is unreadable or fails its
-// checksum. The caller can then get the reason from Payload.
+// PayloadSpan reads several payloads with one read, and does not unpack them. It appends their whole byte range,
+// including any gaps, to dst. refs must be in ascending order. The result is false if a payload is unreadable or
+// fails its checksum. The caller can then get the reason from Payload.
 func (s *State) PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool) {
 	start, all, last := len(dst), refs[0], refs[len(refs)-1]
 	all.Length = last.Offset + last.Length - all.Offset

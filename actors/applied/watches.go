@@ -21,8 +21,8 @@ var refusedTooManyWatches = &refuse.Refusal{
 	Message: "too many calls wait for packets of this partition; call again later with the same packet id",
 }
 
-// Watch lets a caller wait for the settlement of a packet. Done is closed when the packet may be settled or dead. Done is also
-// closed when the group is deleted, when a seek or purge changes the group, and when this node stops leading the partition.
+// Watch lets a caller wait for the settlement of a packet. Done is closed when the packet is possibly settled or dead. Done is
+// also closed when the group is deleted, when a seek or purge changes the group, and when this node stops leading the partition.
 type Watch struct {
 	Done <-chan struct{}
 
@@ -49,7 +49,7 @@ func (s *State) Watch(g repository.GroupID, repo string, priority repository.Pri
 	return s.watch(g, repo, priority, seq, false)
 }
 
-// WatchOutput returns a Watch that ends when the packet may be settled, or when its live output changes.
+// WatchOutput returns a Watch that ends when the packet is possibly settled, or when its live output changes.
 func (s *State) WatchOutput(g repository.GroupID, repo string, priority repository.Priority, seq repository.Seq) (*Watch, error) {
 	return s.watch(g, repo, priority, seq, true)
 }

@@ -23,9 +23,10 @@ type Partition interface {
 // called.
 type Census struct {
 	// LimitedBy returns the name of the limit that delays a group in a partition, and the time at which the group's hold
-	// ends. It may be nil. Set it before the Census first counts the groups.
+	// ends. LimitedBy may be nil. Set this field before the Census first counts the groups.
 	LimitedBy func(repository.PartitionID, repository.GroupID) (limit string, heldUntilMs int64)
-	// OldestLeases returns, for each group, the repositories that have the oldest leases. It may be nil. Set it before Watch is first called.
+	// OldestLeases returns, for each group, the repositories that have the oldest leases. OldestLeases may be nil. Set
+	// this field before Watch is first called.
 	OldestLeases func(p repository.PartitionID, limit int) map[repository.GroupID][]string
 
 	partitions []Partition

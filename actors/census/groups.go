@@ -46,8 +46,8 @@ func (c *Census) Groups(ctx context.Context, ns namespace.ID) (list []*peerv1.Co
 	return list
 }
 
-// Waits returns two values for each group: the log time of its oldest unsettled packet, and how many packets debounce delays. It omits
-// zeros. It waits for a scan of the partitions that this node leads; if ctx ends first, it uses the previous scan.
+// Waits returns two values for each group: the log time of its oldest unsettled packet, and the number of packets that are delayed by
+// debouncing. It omits zeros. It waits for a scan of the partitions that this node leads; if ctx ends first, it uses the previous scan.
 func (c *Census) Waits(ctx context.Context) (oldest map[string]int64, debounced map[string]uint64) {
 	led, scope := c.led(), repository.Scope{All: true}
 	oldest, debounced = map[string]int64{}, map[string]uint64{}

@@ -90,7 +90,7 @@ func (r *Recent) AddAll(now time.Duration, list []Accepted) {
 	r.accepted[ns] += uint64(inNamespace)
 }
 
-// TakeAccepted adds to sum the exact number of packets that each namespace has accepted since the previous call.
+// TakeAccepted counts exactly how many packets each namespace has accepted since the previous call. It adds the counts to `sum`.
 func (r *Recent) TakeAccepted(sum map[namespace.ID]uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

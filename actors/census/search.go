@@ -13,9 +13,9 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A search reads the names in order, in all partitions at once. Each partition reports the last name that it read, and
-// the step ends at the lowest of these names. So the cursor is a single name for any number of partitions. Few names
-// are read twice, because names are spread evenly over the partitions.
+// A search works in steps. Each step reads repository names in order, in all partitions at once. Each partition
+// reports the last name that it read, and the step ends at the lowest of these names. So the cursor is a single name
+// for any number of partitions. Few names are read twice, because names are spread evenly over the partitions.
 
 const (
 	// reposPerSearchStep is about how many repositories one step examines in the whole cluster.

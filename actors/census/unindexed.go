@@ -12,7 +12,7 @@ import (
 // requires a pass over the repositories' records. One pass is usually enough, because the oldest lanes do not change
 // without a worker.
 
-// After scanning the repositories, the Census pauses for restPerRecord per non-empty repository and per lane that it has read.
+// restPerRecord sets the length of the pause after a scan. It is added for each lane and each non-empty repository that was read.
 const restPerRecord = 100 * time.Microsecond
 
 // minUnindexedRest is the minimum pause between two scans for the same group. It accounts for the cost of reading empty repositories, which

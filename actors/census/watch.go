@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// A survey reads every repository, which is too expensive for a page that polls every two seconds. A watch uses the
+// Reading every repository (a survey) is too expensive for a web page that polls every two seconds. A watch uses the
 // indexes to read only a few lanes of each group: the lanes that may be stuck, the longest leases, and the front of the
 // queue. A partition is read again only if it has changed, and only after a pause. The pause depends on the number of
 // reads and not on their duration, because reads take longer on a busy machine.
@@ -139,8 +139,8 @@ func (c *Census) readWatched(p Partition, w *WatchedPartition, led int) (reads i
 	return reads, nil
 }
 
-// watchGroup reads the lanes that the indexes or the caller name. It then reads the lanes that have failed recently, until it has found the
-// given number of stuck ones among them. It locks the state for each lane separately, so that Apply can run in between.
+// watchGroup reads the lanes that are listed by the indexes or by the caller. It then reads recently failed lanes, until `limit` of them
+// have proved to be stuck. It locks the state for each lane separately, so that Apply can run in between.
 func (c *Census) watchGroup(p Partition, t repository.GroupTotal, also []string, limit, front int) (g WatchedGroup, reads int, err error) {
 	var names, suspects []string
 	now := c.nowMs()

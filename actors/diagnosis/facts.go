@@ -107,7 +107,7 @@ type Worker struct {
 const (
 	// MissedHeartbeats is how many heartbeats in a row a worker must miss to count as unresponsive.
 	MissedHeartbeats = 3
-	// A worker counts as absent if it has not pulled for pullGapMs. The list of workers uses the same limit.
+	// A worker counts as absent if it has not pulled for the time pullGapMs. The list of workers uses the same limit.
 	pullGapMs = 30_000
 )
 

@@ -11,7 +11,7 @@ import (
 type Limit struct {
 	Waits    bool
 	Resource repository.Resource
-	// UntilMs is the time at which the hold ends, or at which a part of the used limit becomes free again. It is 0 if unknown.
+	// UntilMs is the time at which the hold ends, or at which the limit has room again. It is 0 if unknown.
 	UntilMs int64
 	// Unanswered is true if the partition that manages the group's limits does not answer.
 	Unanswered bool
@@ -55,7 +55,7 @@ func (f *Facts) limitStatus() (s Status, ok bool) {
 	return s, true
 }
 
-// isHeld reports whether a worker has stopped the whole group's deliveries, and that time has not passed yet.
+// isHeld reports whether the group is on hold: a worker has stopped all its deliveries until a time that is still in the future.
 func (f *Facts) isHeld() bool {
 	return f.Limit.Waits && f.Limit.Resource == repository.ResourceTrials && f.Limit.UntilMs > f.NowMs
 }

@@ -60,7 +60,7 @@ func CauseOf(l *repository.WatchedLane, nowMs int64) (c Cause, sinceMs int64) {
 	return "", 0
 }
 
-// Given corrects a cause by the reason in the lane's status. For example, a queued lane becomes stuck if it has no worker.
+// Given returns the cause that applies if the lane's status has the reason r. For example, a queued lane without a worker is stuck.
 func (c Cause) Given(r Reason) Cause {
 	switch {
 	case c == CauseQueued && (r == NoWorker || r == Unresponsive || r == VariantStopped):

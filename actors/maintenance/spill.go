@@ -42,7 +42,7 @@ func NewSpiller(state State) *Spiller {
 }
 
 // SpillableIndex returns a log index, at most upTo, up to which nearly all packets are settled. So truncating the log there requires little
-// copying. If patient is set, a busy repository's backlog stays in the log, because it will soon be settled.
+// copying. If `patient` is true, a busy repository's backlog stays in the log, because it will soon be settled.
 func (s *Spiller) SpillableIndex(upTo uint64, patient bool) (index uint64, err error) {
 	err = s.state.View(func(m *repository.View) (err error) {
 		index, err = m.SpillableIndex(upTo, patient)

@@ -13,8 +13,8 @@ import (
 // Between two checks, AwaitPacket pauses for pausePerWaiter multiplied by the number of waiting callers. This allows 10,000 checks per second in total.
 const pausePerWaiter = 100 * time.Microsecond
 
-// AwaitPacket blocks until a repository reaches the given sequence, or the waiting time ends. The repository need not
-// exist. AwaitPacket checks again after each applied entry, so Apply does no extra work per packet.
+// AwaitPacket blocks until a repository reaches the given sequence, or the waiting time ends. The repository need not exist.
+// AwaitPacket reads the state again after each applied entry. Notifying it of each packet instead would slow down Apply.
 func (h *Handler) AwaitPacket(ctx context.Context, repo string, seq repository.Seq, wait time.Duration) error {
 	if err := refuse.CheckRepository(repo); err != nil {
 		return err

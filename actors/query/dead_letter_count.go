@@ -19,7 +19,7 @@ const (
 	lettersPerStep = 25_000
 	// lettersPerView limits how many dead letters are read while Apply is blocked.
 	lettersPerView = 256
-	// maxClockWait limits how long a count waits for this node's log time to pass the end of the requested time range.
+	// maxClockWait limits how long CountDead waits until this node's log time is after the end of the requested time range.
 	maxClockWait = time.Second
 )
 

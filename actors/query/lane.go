@@ -17,8 +17,8 @@ const (
 	maxLanePage     = 200
 	// lanePacketsPerView limits how many packets are read while Apply is blocked. It is low because each packet may require a search for its dead letter.
 	lanePacketsPerView = 16
-	// A packet's id and kind are stored only in its payload. Because consoles request a page every few seconds, a page
-	// reads only payloads of up to maxLabeledBytes each, and maxLabeledPageBytes in total.
+	// A packet's id and kind are stored only in its payload. Consoles request a page every few seconds, so the reads
+	// are limited: maxLabeledBytes for one payload, and maxLabeledPageBytes for a whole page.
 	maxLabeledBytes     = 256 << 10
 	maxLabeledPageBytes = 2 << 20
 )

@@ -26,12 +26,12 @@ func (q *OutputQuery) HasNews(x *waystationv1.ReadOutputResponse) bool {
 	return x.GetRun() != uint64(q.Run) || len(x.GetData()) > 0 || x.GetOutcome() != nil
 }
 
-// ReadOutput returns the next part of a packet's live output. If nothing is new, it waits up to q.WaitMs. The fields for
-// the repository and the group are left empty in the response and in its outcome. The caller must not modify the outcome.
+// ReadOutput returns the next part of a packet's live output. If nothing is new, it waits up to q.WaitMs. The fields for the
+// repository and the group are left empty in the response and in its outcome. The caller must not modify the outcome.
 //
-// A reader that follows a run needs no read barrier. Any output beyond its position is safe to return, because a run
-// only grows and a later run has a higher token. A barrier is needed only where an outdated state would give a wrong
-// answer: for the first response, the outcome, a refusal, and "nothing new".
+// A run is the output of one attempt. A reader that is already following a run needs no read barrier. Any output beyond the
+// reader's position is safe to return, because a run only grows and a later run has a higher token. A barrier is needed only
+// where an outdated state would give a wrong answer: for the first response, the outcome, a refusal, and "nothing new".
 func (h *Handler) ReadOutput(ctx context.Context, q OutputQuery) (*waystationv1.ReadOutputResponse, error) {
 	if q.Run == 0 && q.Offset != 0 {
 		return nil, refuse.Invalid("offset", "is given without a run: send both as they were in the last response")

@@ -28,8 +28,8 @@ func (h *Handler) Repository(ctx context.Context, repo string) (*waystationv1.Ge
 	return h.RepositoryIn(ctx, repo, "")
 }
 
-// RepositoryIn describes a repository and its lane in the named group, or in all groups if the name is empty. It also includes the other
-// groups if the repository is full or the named group filters by kind, because they may explain the lane's state.
+// RepositoryIn describes a repository and its lane in the named group, or in all groups if the name is empty. If the repository is full
+// or the named group filters by kind, the other groups may explain the lane's state, so they are included.
 func (h *Handler) RepositoryIn(ctx context.Context, repo, group string) (*waystationv1.GetRepositoryResponse, error) {
 	only, err := h.optionalGroup(group)
 	if err != nil {

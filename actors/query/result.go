@@ -149,8 +149,8 @@ func (a *resultCall) run(ctx context.Context, over <-chan time.Time) (*waystatio
 	}
 }
 
-// isFinal reports whether a result can no longer change. Only a seek could change it, so the group must never have had one, and the packet
-// must be deleted.
+// isFinal reports whether a result can no longer change. Only a seek could change the result. So it is final if the group has never had a
+// seek, and the packet is already deleted.
 func (a *resultCall) isFinal(x *waystationv1.PacketResult) bool {
 	var stored repository.RetainedPacket
 	err := a.p.View(func(m *repository.View) (err error) {

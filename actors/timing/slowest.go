@@ -35,10 +35,10 @@ type Attempt struct {
 // Total is the time from the packet's arrival to the end of the attempt.
 func (a *Attempt) Total() time.Duration { return a.Commit + a.Wait + a.Process + a.Settle }
 
-// Slowest holds one group's slowest attempts, and forgets each attempt after RememberFor. It keeps at most one attempt per
+// Slowest holds one group's slowest attempts, and forgets each attempt after the time RememberFor. It keeps at most one attempt per
 // repository, so that a repository with a backlog does not hide the others. The zero value is empty. It is safe for concurrent use.
 type Slowest struct {
-	// Once the list is full, an attempt is added only if its total time reaches bar. This threshold is valid until barUntilNs.
+	// bar is the total time that an attempt needs to enter the list once the list is full. bar is valid until barUntilNs.
 	bar, barUntilNs atomic.Int64
 
 	mu   sync.Mutex
@@ -69,7 +69,7 @@ func (s *Slowest) Add(a *Attempt) {
 	}
 	s.list = s.list[:slowestKept]
 	oldest := slices.MinFunc(s.list, func(x, y Attempt) int { return x.EndedAt.Compare(y.EndedAt) })
-	// Set the threshold 1/16 higher. In a growing backlog each packet is slightly slower than the last, and each would update the list.
+	// Add 1/16 to the threshold. Otherwise, in a growing backlog, every packet would be slightly slower and would update the list.
 	last := s.list[slowestKept-1].Total()
 	s.bar.Store(int64(last + last/16))
 	s.barUntilNs.Store(oldest.EndedAt.Add(RememberFor).UnixNano())

@@ -1,8 +1,8 @@
 // Package timing describes how long a packet spends in each stage on its partition's leader.
 //
-// The times have two consumers. A Tracer (span.go) receives the stages of each sampled packet, and exists only if
-// traces are exported. Slowest (slowest.go) is always on and must be cheap, so it receives only one packet of each
-// settle command. That packet's commit time comes from Commits (commits.go), which has one record for each entry.
+// These durations go to two types. A Tracer (span.go) receives the stages of each sampled packet, and exists only if traces are exported.
+// The type Slowest (slowest.go) lists a group's slowest attempts. It is always on and must be cheap, so it receives only one packet of each
+// settle command. The type Commits (commits.go) supplies that packet's commit time, from one record for each raft entry.
 package timing
 
 import (
