@@ -19,11 +19,11 @@ import (
 // batch, and so on. A packet is charged an attempt only if the handler panics on a batch that contains no other packet.
 type AcrossHandler func(ctx context.Context, batch []*Delivery) (each []error, err error)
 
-// WorkAcross runs a worker whose handler gets packets of several repositories in each call, at most size
-// packets. A batch has at most one packet of a repository, so each repository stays in order; see
-// Packet.Unordered for requests that need no order. A batch starts when it is full, or when the given wait
-// time has passed since its first packet arrived. Leases are renewed meanwhile. When ctx ends, the packets of
-// a batch that has not started return to the relay, and are not charged an attempt.
+// WorkAcross runs a worker whose handler gets packets of several repositories in each call. `size` limits the packets
+// per call. A batch has at most one packet of a repository, so each repository stays in order. See Packet.Unordered
+// for requests that need no order. A batch starts when it is full, or when the given wait time has passed since its
+// first packet arrived. Leases are renewed meanwhile. When ctx ends, the packets of a batch that has not started
+// return to the relay, and are not charged an attempt.
 //
 // The limits of [WithConcurrency] and [WithAdaptiveConcurrency] are numbers of batches, and the default is one batch.
 // All other options count packets. [WithPacketTimeout] includes the time that a packet waits for its batch to start.
@@ -49,9 +49,9 @@ func (c *Client) WorkAcross(ctx context.Context, group string, size int, wait ti
 // maxAcross limits the size of a batch, because each packet in it needs a goroutine.
 const maxAcross = 4096
 
-// batcher combines concurrent calls for single packets into one call of the user's batch handler. The worker
-// sees only slow calls for single packets, so it needs no special code for batches. The first packet's
-// goroutine fills and runs the batch, and the other packets' goroutines wait for the result.
+// batcher combines concurrent calls for single packets into one call of the user's batch handler. To the worker, a
+// batch looks like several slow calls for single packets, so the worker needs no special code for batches. The first
+// packet's goroutine fills and runs the batch, and the other packets' goroutines wait for the result.
 type batcher struct {
 	ctx      context.Context // the context of Work
 	handler  AcrossHandler

@@ -29,21 +29,21 @@ type CircuitBreaker struct {
 	Ignore func(err error) bool
 }
 
-// WithCircuitBreaker pauses the worker when its handler keeps failing. This takes load off a
-// service that is down, and keeps packets from using up their attempts.
+// WithCircuitBreaker pauses the worker when its handler fails repeatedly. This takes load off a service that is down,
+// and prevents packets from using up their attempts.
 //
-// While the breaker is open, the worker requests no packets. Once its running handlers have returned, it
-// returns the packets that it holds, and none is charged an attempt. After b.Rest the breaker is half-open:
-// the worker takes one packet as a trial. If that succeeds, the worker gradually takes more. Failed trials
-// and the failures that open the breaker count as attempts, unless the handler returns [Uncharged].
+// While the breaker is open, the worker requests no packets. Once the running handlers have finished, the worker gives
+// its remaining packets back to the relay. These packets are not charged an attempt. After the time b.Rest, the breaker
+// is half-open: the worker takes one packet as a trial. If the trial succeeds, the worker gradually takes more packets.
+// Failed trials and the failures that open the breaker count as attempts, unless the handler returns [Uncharged].
 //
-// With [WithFallback] the worker continues instead, and passes packets straight to the fallback while
-// the breaker is open. If the fallback also fails b.Failures times in a row, the worker pauses, and
-// the fallback gets one more try each time the breaker is half-open. Trial packets always go to the
-// handler. If a packet skips the handler and then fails in the fallback, it is not charged an attempt.
+// With [WithFallback], the worker does not pause. While the breaker is open, packets go straight to the fallback. If
+// the fallback also fails b.Failures times in a row, the worker does pause. The fallback then gets one more try each
+// time the breaker is half-open. Trial packets always go to the handler. If a packet skips the handler and then fails
+// in the fallback, it is not charged an attempt.
 //
-// Only the handler's errors open the breaker. Errors after a lost lease or a drain timeout are
-// ignored, and so are those from [HoldGroup]. Observer.OnBreaker reports each change of state.
+// Only the handler's errors open the breaker. Errors after a lost lease or a drain timeout are ignored, and so are
+// those from [HoldGroup]. Observer.OnBreaker reports each change of state.
 func WithCircuitBreaker(b CircuitBreaker) WorkOption {
 	return func(c *workConfig) { c.breaker = &b }
 }

@@ -96,8 +96,8 @@ func (e *DeadError) Error() string {
 const maxWaitPerRequest = 20 * time.Second
 
 // Call publishes p, waits until a worker of the group has settled it, and returns the worker's
-// result. It blocks until then or until ctx ends, and continues at another node or leader if one
-// fails. If the packet becomes a dead letter, the error wraps a [*DeadError]. If it is cancelled or
+// result. It stops waiting if ctx ends. If a node or a leader fails, the call continues at another
+// node. If the packet becomes a dead letter, the error wraps a [*DeadError]. If it is cancelled or
 // superseded, the error wraps a [*CancelledError] or a [*SupersededError].
 //
 // Any process may repeat a call with the same PacketID. The packet then does not run again, and

@@ -54,8 +54,8 @@ func (c *Client) CancelIDInGroup(ctx context.Context, repo, packetID, group stri
 	return c.cancelInGroup(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID, Group: group})
 }
 
-// cancelInGroup cancels a packet in one group. It sends nothing if the group name is empty, or if
-// an older node would ignore the name, because the packet would then be cancelled in all groups.
+// cancelInGroup cancels a packet in one group. It sends nothing if the group name is empty, or if an older
+// node would ignore the name, because the request would otherwise cancel the packet in all groups.
 func (c *Client) cancelInGroup(ctx context.Context, req *waystationv1.CancelPacketRequest) (*Cancellation, error) {
 	err := invalidArgument("group", "is empty: name a group, or use Cancel for all groups")
 	if req.GetGroup() != "" {

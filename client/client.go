@@ -49,13 +49,13 @@ type Client struct {
 	packetPool sync.Pool // of *pendingPacket
 }
 
-// Dial returns a client for the relay at targets, a comma-separated list of "host:port" addresses. One
+// Dial returns a client for the relay. `targets` is a comma-separated list of "host:port" addresses. One
 // address is enough, because the client discovers the other nodes. If you give several addresses, the client
 // can start while one of them is down. Their order does not matter: the client prefers the near nodes.
 //
-// Dial does not block, and does not fail if the relay is down: connections are opened on demand.
-// Use [Client.WaitReady] to wait for a connection. However, if [WithProducer] is used, Dial blocks
-// until the cluster has registered the producer, ctx ends, or three tries per target have failed.
+// Normally Dial does not block, and does not fail if the relay is down: connections are opened on demand.
+// Use [Client.WaitReady] to wait for a connection. With [WithProducer], however, Dial blocks until the
+// cluster has registered the producer. It gives up if ctx ends, or if three tries per target have failed.
 //
 // ctx applies only to Dial itself, not to the returned client.
 func Dial(ctx context.Context, targets string, opts ...Option) (*Client, error) {

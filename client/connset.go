@@ -28,8 +28,8 @@ import (
 // target, or a nearer node, and move to the next target after a failure. A publisher uses any of the
 // connections.
 //
-// Sets do not share connections, because the streams of one TCP connection contend for its lock and
-// its writer.
+// Sets do not share connections, because the streams of one TCP connection contend for that
+// connection's lock and writer.
 type connSet struct {
 	seeds []string // the addresses that were passed to Dial
 	opts  []grpc.DialOption
