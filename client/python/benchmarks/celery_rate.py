@@ -3,10 +3,12 @@
     WAYSTATION_BIN=/path/to/waystation python benchmarks/celery_rate.py
 
 It needs the package `redis` and the program redis-server, and starts the servers on loopback. By default, Waystation
-syncs each task to disk before `delay` returns, and Redis does not. So both are measured with and without that wait.
+syncs each task to disk before `delay` returns, and Redis does not. So each server is measured with and without the
+sync.
 
-The first column measures one sender while no worker runs. The second measures a prefork worker that processes this
-backlog. The other columns measure from the first `delay` to the last task, with one sender and with several senders.
+The first column is the rate of one sender while no worker is running. The second is the rate of a prefork worker that
+processes the sender's backlog. The other columns cover the time from the first `delay` to the last task, with one
+sender and with several senders.
 """
 
 import argparse

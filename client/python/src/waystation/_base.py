@@ -46,13 +46,13 @@ class BaseClient:
     ) -> None:
         """Check the settings. The client connects at its first request.
 
-        address: the HTTP addresses of nodes, as a list or separated by commas. The default is WAYSTATION_ADDR, or
-            else 127.0.0.1:7401. The client finds the other nodes by itself.
+        address: the HTTP addresses of nodes, as a list or separated by commas. The default is WAYSTATION_ADDR, or else
+            127.0.0.1:7401. The client finds the other nodes by itself.
         key, key_file: the default is WAYSTATION_KEY or WAYSTATION_KEY_FILE. The client rereads the file regularly.
         namespace: the default is WAYSTATION_NAMESPACE, or else the key's namespace.
         tls: the default comes from WAYSTATION_TLS*. TLS is used for https://, and to send a key to another host.
-        producer: a stable name. From the first publish on, it fences other processes that publish under that name.
-            A forked child process uses a random name instead.
+        producer: a stable name. After this client's first publish, the cluster refuses packets from earlier processes
+            with that name. A forked child process uses a random name instead.
         compression: "gzip" or "zstd". Content of 1 KiB or more is compressed if that saves an eighth of its size.
         timeout: the seconds for which a blocking method retries, or None for no limit.
         window, window_bytes: how many packets, and how many bytes, may wait for their receipts.
@@ -157,7 +157,7 @@ class BaseClient:
     def _call(
         self, repo: str, content: Content, group: str, timeout: float | None, options: Mapping[str, Any]
     ) -> Coroutine[Any, Any, _results.Result]:
-        """Return a coroutine that publishes and awaits the result. Start its span now, as a child of the caller's."""
+        """Return a coroutine that publishes and awaits the result. Start its span now, under the caller's span."""
         if self._tracing is None:
             return self._send_call(repo, content, group, timeout, options)
         send = self._tracing.send(repo, content := to_bytes(content), options)

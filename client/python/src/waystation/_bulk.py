@@ -1,9 +1,9 @@
 """Implements `publish_many`. For speed, it avoids creating an object, a lock and a queue entry for each packet.
 
 The caller's thread encodes the packets, and hashes each repository to one of a few queues, called tracks. A track
-collects packets into a Bundle, which fits into one request. It sends one bundle at a time, which keeps each
-repository's order. If one of a bundle's repositories already has queued packets, or the request must be retried, the
-packets become ordinary Pending objects. The code for single packets then handles them and their failures.
+collects packets into a Bundle, which fits into one request. Each track sends one bundle at a time, which keeps each
+repository's order. A bundle's packets become ordinary Pending objects in two cases: one of their repositories already
+has queued packets, or the request must be retried. The code for single packets then handles them and their failures.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class Bulk:
     def _fill(self, packets: Iterable[Any]) -> Iterator[int]:
         """Sort packets into bundles by repository. When a bundle is full, yield its index so that it is sent."""
         window, filling, compression = self._publisher.window, self._filling, self._client._compression
-        # One bundle per track is in flight. Together they must not exceed the limit on unconfirmed packets.
+        # Each track has one bundle in flight. All these bundles must fit within the limit on unconfirmed packets.
         max_count = min(window.max_packets // _TRACKS, MAX_IN_FLIGHT)
         max_size = min(window.max_size // _TRACKS, TARGET_BYTES)
         traced = self._client._tracing is not None

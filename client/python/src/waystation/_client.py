@@ -77,9 +77,9 @@ class Client(WorkMethods):
     def publish_many(self, packets: Iterable[BulkPacket], *, timeout: float | None = None) -> int:
         """Publish (repo, content) or (repo, content, options) tuples, and return their number once all are stored.
 
-        This is the fastest way to publish. The iterable is read while the limit `window` allows more unconfirmed
-        packets. A request is sent only when it is full or the iterable ends. `timeout` applies to each request. After a
-        failure, the iterable is not read further, and no later packet of the same repository is stored. UnsentError
+        This is the fastest way to publish. The iterable is read only while fewer than `window` packets wait for
+        receipts. A request is sent only when it is full or the iterable ends. `timeout` applies to each request. After
+        a failure, the iterable is not read further, and no later packet of the same repository is stored. UnsentError
         then lists each packet that was read and has no receipt.
         """
         check_may_block()

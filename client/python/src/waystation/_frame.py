@@ -68,7 +68,7 @@ class Bundle:
 
 
 class BundleFrame(Frame):
-    """The request for a bundle's first try. It bypasses the repositories' queues until `expand` is called."""
+    """The request for a bundle's first try. Its packets enter their repositories' queues only through `expand`."""
 
     def __init__(self, producer: str, bundle: Bundle, lanes: list[Lane]) -> None:
         """`lanes[i]` is the queue of packet i's repository. It must be idle, and able to number packets."""

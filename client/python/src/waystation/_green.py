@@ -30,8 +30,8 @@ def run_loop(loop: asyncio.AbstractEventLoop, selector: selectors.BaseSelector) 
 class _Switcher:
     """Swaps asyncio's running loop and task whenever control enters or leaves the greenlet that created this object.
 
-    Most switches happen in `select`. A greenlet tracer detects the rest, such as waits for a lock. It is removed
-    during `select`, so that it does not slow the application's own switches.
+    Most switches happen in `select`. A greenlet tracer detects the rest, such as waits for a lock. The tracer is
+    removed during `select`, so that it does not slow the application's own switches.
     """
 
     def __init__(self, greenlet: Any, select: Callable[[float | None], Any]) -> None:

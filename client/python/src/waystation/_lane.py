@@ -2,12 +2,12 @@
 
 A lane is that repository's queue. It sends its oldest packets in one request, and waits until the request is answered
 or lost. Each packet gets a number, its position, when it is first sent. The node accepts positions only in order, and
-answers a repeated one with the original receipt. So after a failure the lane can resend all unconfirmed packets.
+answers a repeated position with the original receipt. So after a failure the lane can resend all unconfirmed packets.
 
 A position is never reused for another packet. If a numbered packet ends without a receipt, no later number can be
 accepted. The lane must then restart its numbering from 1, under a higher generation number: the epoch. Before that,
-each packet that may have been stored is resent under its old number to learn the outcome. Otherwise it could be stored
-twice.
+each packet that may have been stored is resent under its old number to learn the outcome. Otherwise the packet could be
+stored twice.
 """
 
 from __future__ import annotations
@@ -140,7 +140,7 @@ class Lane:
             entry._sequence = 0
 
     def fail(self, error: WaystationError) -> list[Ended]:
-        """Fail all packets. Used if they must be renumbered, but the cluster issues no new producer epoch."""
+        """Fail all packets. Call this if they need a new epoch for renumbering, but the cluster does not issue one."""
         return self._remove([(entry, error) for entry in self.entries])
 
     def unanswered_error(self, entry: Entry) -> WaystationError:
@@ -166,7 +166,8 @@ class Lane:
         if code in ("GAP", "UNKNOWN_PRODUCER") and self.repo:
             expected = refusal.expected if code == "GAP" else 1
             entry._doubts = 0 if expected <= entry._sequence else entry._doubts - 1
-            # `oldest` is our first unconfirmed number. A node that expects less has lost data, as after a restore.
+            # `oldest` is our first unconfirmed number. A node that expects a lower number has lost data, for example in
+            # a restore from a backup.
             self.needs_epoch |= expected < oldest
             return
         self.last_error = refusal.error

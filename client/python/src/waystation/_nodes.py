@@ -1,8 +1,9 @@
 """Tracks which nodes are near and which have stopped answering. Everything but `pick` runs on the IO thread.
 
-Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs without
-an error. So a node counts as silent when it answers neither its requests nor a probe for about a second, while another
-node does answer. If no node answers, none is blamed, because the client's own network may be at fault.
+Nodes are probed with /readyz. A node's round trip is the duration of its fastest probe. If a link breaks, a connection
+hangs without an error. So the client watches for silence. A node counts as silent if it has answered no request and no
+probe for about a second, and another node has answered. If no node answers, none is blamed, because the client's own
+network may be at fault.
 
 There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
 for the Go client.

@@ -60,7 +60,8 @@ class Publisher:
         self.window = Window(window, window_bytes, self._pump, self._exit)
         self._runtime = _runtime.current()
         self._transport, self._router, self._timeout = transport, Router(transport), timeout
-        # An epoch restarts packet numbering. The cluster issues epochs for a fixed name; a random name picks its own.
+        # An epoch is one generation of packet numbers. If the producer name is fixed, the cluster issues the epochs. If
+        # the name is random, the client picks them.
         self._stable, self._producer = bool(producer), producer or random_name()
         self._epoch = 0 if producer else 1  # the epoch with which new lanes start
         self._epoch_waiters: list[Lane] = []
@@ -148,8 +149,8 @@ class Publisher:
     def abandon(self, packets: Sequence[Pending]) -> None:
         """End packets that the caller no longer waits for.
 
-        A packet that may have been stored stays queued until the node answers, because the node accepts no later number
-        without it.
+        A packet that may have been stored stays queued until the node answers. Removing it could leave a gap in the
+        packet numbers, and the node accepts no packet after a gap.
         """
         self._take_new()
         packets = [packet for packet in packets if not packet.done()]
@@ -237,7 +238,7 @@ class Publisher:
         if lane.entries and lane.awaits_epoch:
             if not self._stable or self._epoch > lane.epoch:
                 lane.set_epoch(max(self._epoch, lane.epoch + 1))
-            # The node knows a higher epoch. If this client has not requested one, another process uses our name.
+            # The node knows a higher epoch. Unless this client requested that epoch, another process uses our name.
             elif self._fenced or (lane.fenced and not self._epoch_waiters):
                 self._fenced = True  # stay fenced, because a new epoch would fence the other process
                 message = f"another process opened the producer name {self._producer!r}: give each its own name"

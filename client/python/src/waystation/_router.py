@@ -43,7 +43,7 @@ class Router:
     def leader_of(self, lane: Lane) -> str:
         """Return the address of the node that leads the repository's partition, or "" to use any node."""
         address = lane.leader
-        # Unordered packets go to any node, because hashing each name in Python is slower than forwarding by the node.
+        # Unordered packets go to any node. Letting the node forward them is faster than hashing each name in Python.
         if not address and lane.repo and len(self._addresses) > 1 and self._leaders:
             if lane.hash is None or lane.hash[0] != self._seed:
                 lane.hash = (self._seed, xxhash64(lane.repo.encode(), self._seed))

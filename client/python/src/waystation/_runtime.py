@@ -1,10 +1,11 @@
 """The thread on which all clients of a process do their network IO.
 
-The thread runs a private event loop. Plain callers block on its futures, and asyncio callers await them from any
-loop. So each protocol is written once, no socket belongs to a caller's loop, and a blocked caller delays no IO.
+The thread runs a private event loop. Synchronous callers block on the loop's futures, and asyncio callers await these
+futures from any loop. So each protocol is implemented only once, no socket belongs to a caller's loop, and a blocked
+caller delays no IO.
 
-A child of `fork` inherits the loop's objects but not its thread. The child closes its copies of the sockets, never
-uses the other objects, and starts its own runtime. State that is bound to the loop is kept in a `PerProcess`.
+A child of `fork` inherits the loop's objects but not its thread. The child closes its copies of the sockets, never uses
+the other objects, and starts its own runtime. State that is bound to the loop is kept in a `PerProcess`.
 """
 
 from __future__ import annotations

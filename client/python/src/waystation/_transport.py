@@ -166,8 +166,8 @@ class Transport:
     ) -> Any:
         """Make a JSON request on any node, and retry it for up to `timeout` seconds.
 
-        A request that is not idempotent is not repeated once it may have taken effect. If `lasts` is true, the
-        node may take unlimited time to answer, and the timeout counts from the first failure.
+        Once a request may have taken effect, it is repeated only if it is idempotent. If `lasts` is true, the node may
+        take unlimited time to answer, and the timeout counts from the first failure.
         """
         deadline = None if timeout is None or lasts else time.monotonic() + timeout
         worst: WaystationError | None = None

@@ -223,7 +223,7 @@ class Window:
         size = self._size + len(packet._data)
         if self._inside and (len(self._inside) >= self.max_packets or size > self.max_size):
             return False
-        # Wake the IO thread first. If the packet were added first, Ctrl-C before the wake-up would leave it unsent.
+        # Wake the IO thread before adding the packet. Otherwise Ctrl-C between the steps would leave it unsent.
         if not self._new:
             self.runtime.loop.call_soon_threadsafe(self._wake)
         if not self._hooked:

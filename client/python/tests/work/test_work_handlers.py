@@ -114,7 +114,7 @@ def test_hold_group_stops_the_other_repositories(queue):
 
     queue.start(handler)
     queue.until(lambda: len(calls) == 13)
-    # The fifth call pauses the group. Other partitions learn of that a round trip later, so two more may start.
+    # The fifth call pauses the group. Two more calls may start, because other partitions learn of the pause late.
     assert calls[7][0] - calls[4][0] >= 1.4
     assert {attempt for _, attempt in calls} == {1}
 

@@ -8,6 +8,7 @@
     scheduler.py  without IO: gives runnable lanes to slots, and applies read-ahead, breaker and time limits
     worker.py     the caller of `work`: supervises the slots, which run in slots.py or processes.py
 
-One lock guards a session. A slot takes it once for each handler call, to record a settlement and get the next packet.
-The stream has one request in flight, and the settlements that accumulate meanwhile share the next one.
+One lock guards a session. A slot is a thread, task or process that calls the handler. A slot takes the lock once for
+each handler call, to record a settlement and get the next packet. The stream has one request in flight. Settlements
+that accumulate meanwhile are sent together in the next request.
 """

@@ -22,8 +22,9 @@ def crc32c(data: bytes) -> int:
 def all_match(contents: Iterable[tuple[bytes, int]]) -> bool:
     """Check many small contents against their CRCs together. That is ten times as fast as separate checks.
 
-    A content with its CRC appended is a multiple of the polynomial, and so is a sum of such values. Each value is
-    shifted one bit further than the last, so that equal errors in two contents do not cancel each other.
+    A content with its CRC appended is a multiple of the polynomial, and so is a sum of such values. So only the sum is
+    checked. Each value is shifted one bit further than the previous value, so that equal errors in two contents do not
+    cancel each other.
     """
     total, starts, from_bytes = 0, 0, int.from_bytes
     for content, crc in contents:

@@ -120,7 +120,7 @@ class Consumer(Session):
         self._conclude(packet, failure(error, packet._cost))
 
     def give_back(self, packet: Packet, *, started: bool = True) -> None:
-        """Return a packet without counting an attempt. If `started` is true, it counts against the group's limits."""
+        """Give a packet back without using up an attempt. A `started` packet counts against the group's limits."""
         self._conclude(packet, RELEASED if started else UNSTARTED)
 
     def _conclude(self, packet: Packet, verdict: Verdict) -> None:
@@ -135,7 +135,7 @@ class Consumer(Session):
                     self.offer(now)
 
     def set_credit(self, credit: int) -> None:
-        """Limit the unsettled packets, including those from `take`. 0 pauses; resuming then opens a new stream."""
+        """Limit how many packets are unsettled, taken or not. 0 pauses delivery. Resuming opens a new stream."""
         credit = min(credit, MAX_CREDIT)
         check_count("credit", credit, 0, MAX_CREDIT)
         with self.lock:

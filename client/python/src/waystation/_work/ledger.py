@@ -1,11 +1,13 @@
 """Tracks a worker's leases, their packets, and unanswered settlements. There is no clock, thread or IO here.
 
-- A grant is one lease with its packets. A repository's packets run one call at a time, in the order of delivery.
+- A grant is one lease with its packets. A repository has at most one handler call at a time, and its packets run in the
+  order of delivery.
 - A failure ends its grant. The remaining packets are dropped, and are granted again without a counted attempt.
-- A grant that is delivered again after a reconnect adds only unknown packets, so nothing runs twice under one lease.
+- After a reconnect, a grant may arrive again. Only unknown packets are added, so nothing runs twice under one lease.
 - A lease is lost only if the node says so, or if the worker was disconnected for the lease's duration. The local clock
   proves nothing, because the node renews the leases of a stalled process.
-- But a packet starts only under a lease that is known to be valid. Otherwise it waits for the answer to a renewal.
+- But a packet starts only under a lease that is known to be valid. If in doubt, the worker first waits for the answer
+  to a renewal.
 """
 
 from __future__ import annotations
@@ -77,7 +79,7 @@ class Ledger:
         self.refused: list[tuple[float, Settlement]] = []  # pairs of resend time and refused settlement
         self.unanswered = 0
         self.round_trip = RoundTrip()
-        # For each repository, the token of the newest lease that has failed, was lost or was returned on this stream.
+        # For each repository, the token of the newest lease that ended on this stream by a failure, a loss or a return.
         # Packets that still arrive under that lease must not run, because they would overtake an unfinished packet.
         self._ended: dict[str, int] = {}
 

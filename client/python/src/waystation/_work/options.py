@@ -28,7 +28,7 @@ class StopEvent(Protocol):
 
 @dataclass(frozen=True)
 class CircuitBreaker:
-    """After `failures` failed calls in a row, pauses a worker for `rest` seconds. Then `trials` calls must succeed."""
+    """Pauses a worker for `rest` seconds after `failures` failed calls in a row. Then `trials` calls must succeed."""
 
     failures: int = 5
     rest: float = 60.0

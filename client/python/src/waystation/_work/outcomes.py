@@ -1,4 +1,4 @@
-"""How an attempt ends: the exceptions that a handler raises, and the outcomes (verdicts) that the node is sent."""
+"""How an attempt ends: the exceptions that a handler raises, and the outcomes (verdicts) that the worker reports."""
 
 from __future__ import annotations
 

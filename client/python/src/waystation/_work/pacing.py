@@ -8,9 +8,9 @@ from .options import CircuitBreaker
 
 log = logging.getLogger("waystation")
 
-# Other workers cannot get a packet that waits in this worker, and it uses up an attempt if the process is killed. So a
-# worker holds only as many packets as it can start within _READ_AHEAD_TIME. By default it holds packets for
-# _CALLS_AHEAD calls of each handler, or more if fast handlers would otherwise be idle during a round trip.
+# A packet that waits in this worker is unavailable to other workers. It also loses an attempt if this process is
+# killed. So a worker holds only as many packets as it can start within _READ_AHEAD_TIME. By default it holds packets
+# for _CALLS_AHEAD calls of each handler, or more if fast handlers would otherwise be idle during a round trip.
 _READ_AHEAD_TIME = 0.5
 _ROUND_TRIP_TIME = 0.05  # the minimum time that the read-ahead covers; long measured round trips raise it
 _ROUND_TRIP_PERIOD = 10.0
@@ -58,7 +58,7 @@ class ReadAhead:
 
 
 class SlowStart:
-    """Raises the number of packets that a worker may hold, from 1. A limit of N doubles after N more are done."""
+    """Raises the limit on a worker's packets, starting at 1. A limit of N doubles after N more packets are done."""
 
     def __init__(self, since: float = 0.0) -> None:
         self.credit = 1

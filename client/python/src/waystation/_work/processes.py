@@ -160,7 +160,7 @@ class ProcessSlot(ThreadSlot):
 def _descendants(pid: int) -> list[int]:
     """Return a handler's descendant processes (Linux only), so that they can be killed before the next attempt.
 
-    A process group would be simpler, but would hide them from the terminal's and the supervisor's signals.
+    A process group would be simpler, but the descendants would miss signals from the terminal and the supervisor.
     """
     found = [pid]
     for parent in found:

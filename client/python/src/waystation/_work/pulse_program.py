@@ -1,8 +1,8 @@
 """The program that sends a worker's pulses while the worker's process is not stopped. `pulse.py` starts it.
 
-Each input line is a JSON pair of a stream's path and its connection settings. Null settings mean that it has ended.
-The program prints an empty line when it is ready. After a stream's first pulse, it prints the stream's path.
-It runs without site-packages, so it may import only the standard library.
+Each input line is a JSON pair: [stream's path, connection settings]. Null settings mean that the stream has ended. The
+program prints an empty line when it is ready. After a stream's first pulse, it prints the stream's path. It runs
+without site-packages, so it may import only the standard library.
 """
 
 import contextlib

@@ -2,10 +2,11 @@
 
 A slot is a thread, task or process. The rules for prefetching packets:
 
-- The worker asks for the packets of running repositories, one call's packets per free slot, and some to prefetch.
+- The worker asks for the sum of three amounts: the packets of the repositories that are being handled, enough packets
+  for one call of each free slot, and some packets to prefetch.
 - A lease that has waited a second for a slot is returned, because another worker may be free. No attempt is counted.
-- A packet that may have crashed earlier workers starts only when nothing else waits and all settlements are answered.
-  Another crash then does not use up the attempts of harmless packets.
+- Some packets may have crashed earlier workers. Such a packet starts only when no other packet waits and all
+  settlements are answered. Otherwise another crash would use up the attempts of harmless packets.
 """
 
 from __future__ import annotations
@@ -144,7 +145,7 @@ class Scheduler(Session):
         slot.halves.append(slot.packets[:middle])
 
     def _learn_from(self, slot: Slot, verdicts: Verdicts, now: float) -> Verdicts:
-        """Update the group's pause, slow start and circuit breaker from a call's outcomes. Return those to send."""
+        """Update the group's pause, slow start and circuit breaker after a call. Return the verdicts to send."""
         if self.signalled:  # do not count failures, because the signal may have killed the handler's subprocesses
             verdicts = [RELEASED if verdict.unexpected else verdict for verdict in verdicts]
         for verdict in verdicts:

@@ -92,7 +92,7 @@ def _is_default(handler: Any) -> bool:
 
 
 def _repeat_for_server(number: int) -> None:
-    """Raise the stop signal again if the program listens on a port. Such a server would outlive its stopped worker.
+    """Raise the stop signal again if the program listens on a port. Otherwise the server would outlive its worker.
 
     Other programs do not get the signal again, because it could interrupt their cleanup after `work`.
     """

@@ -3,11 +3,11 @@
 A queue is a consumer group, and a task is an unordered packet (_queues, _message). A channel's inbox keeps one work
 stream for each queue that it consumes, and enforces the prefetch count (_inbox).
 
-All other data is kept in logs. A log is a repository without a group: it is read without a lease, and expires
-(_log). Logs hold the bindings (_bindings), the broadcasts for remote control and events (_listener), and the states
-of tasks and chords (_backend). So a process that dies leaves nothing to clean up.
+All other data is kept in logs. A log is a repository without a group: its entries are read without a lease, and they
+expire (_log). Logs hold the bindings (_bindings), the broadcasts for remote control and events (_listener), and the
+states of tasks and chords (_backend). So a process that dies leaves nothing to clean up.
 
-Every request goes through a link (_link), which asks _outage how long to repeat it.
+Every request goes through a link (_link), which asks _outage how long to retry the request.
 """
 
 import kombu.transport

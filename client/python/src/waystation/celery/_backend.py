@@ -184,7 +184,8 @@ class Backend(BaseBackend):  # type: ignore[misc]
         group_id, results = header_result_args[:2]
         self._chord(group_id).open()
         body.options[_OPENED] = True
-        # Save the shape of nested groups, to nest the results alike later. Iterating a UserList would evaluate it.
+        # Save the shape of nested groups, so that their results can later be nested in the same way. Skip a UserList,
+        # because iterating would evaluate it.
         if not isinstance(results, UserList) and any(isinstance(result, GroupResult) for result in results):
             header = {"result": self.app.GroupResult(*header_result_args).as_tuple()}
             self._log("group", group_id).append(ensure_bytes(self.encode(header)), None, "state")
@@ -228,7 +229,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return list(values.values()) if header is None else self._arrange(header, values)
 
     def _arrange(self, result: Any, values: dict[str, Any]) -> Any:
-        """Nest `values` like the chord's groups. Read a stored result only if `values` lacks it, as those expire."""
+        """Nest `values` like the chord's groups. Prefer `values` to stored results, because stored results expire."""
         if isinstance(result, GroupResult):
             return [self._arrange(child, values) for child in result.results]
         if result.id in values:

@@ -1,4 +1,4 @@
-"""Detects when a chord is complete. The node numbers its tasks' outcomes, so exactly one task sees that it is last."""
+"""Detects when a chord is complete. The node assigns each outcome a number, so exactly one task knows it is last."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ _LOST = "the node has deleted the chord's state before its end: raise the namesp
 class Chord:
     """Stores a chord's size apart from its tasks' outcomes, so that only the last task has to read all outcomes.
 
-    Entries are kept for the whole retention, because a chord's duration is unknown and a lifetime cannot be extended.
+    Entries are kept for the namespace's whole retention period. A chord's duration is unknown, and an entry's lifetime
+    cannot be extended later.
     """
 
     def __init__(self, link: Link, group_id: str) -> None:
@@ -23,8 +24,7 @@ class Chord:
         self._control = Log.temporary(link, "celery/chord", group_id)
 
     def open(self) -> None:
-        """Write a first entry. If there are no entries later, that shows that the node has deleted the chord's state.
-        """
+        """Write a first entry. If the log is empty later, the node must have deleted the chord's state."""
         self._control.append(b"0", None, "open")
 
     def set_size(self, size: int) -> None:
@@ -37,8 +37,8 @@ class Chord:
     def add_part(self, task_id: str, index: int | None, outcome: bytes, opened: bool) -> list[tuple[str, bytes]] | None:
         """Store a task's outcome. If that completes the chord, return all ids and outcomes in the header's order.
 
-        A task that runs twice counts once. If it had completed the chord, and its worker died before `finish`, it
-        completes the chord again. Raises ChordError if the chord can no longer be completed.
+        A task that runs twice counts once. One case completes a chord twice: the task that completed the chord runs
+        again, because its worker died before `finish`. Raises ChordError if the chord can no longer be completed.
         """
         own = self._parts.append(b"%b\n%b" % (json.dumps([task_id, index]).encode(), outcome), None)
         size, self._parts.position = self._read_control(control := self._control.read_all())

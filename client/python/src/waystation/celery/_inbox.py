@@ -1,10 +1,11 @@
 """The consuming side of a channel: its queues' work streams, the prefetch count, and the unacknowledged messages.
 
 Kombu gets a message only while the number of unacknowledged messages is below the prefetch count. Each stream may fetch
-that many packets by itself, so together they may hold spare packets. While tasks are quick, they fetch even more, to
-hide the time that the node needs to replicate a lease. If a spare packet waits for a second, all spare packets are
-released without counting an attempt, and the streams pause until kombu has room again. Acknowledgements of quick tasks
-are sent in batches, because each request costs about as much CPU as a task.
+that many packets by itself. So the streams together may hold spare packets, which kombu cannot take yet. While tasks
+are quick, the streams fetch even more packets, to hide the time that the node needs to replicate a lease. If a spare
+packet waits for a second, all spare packets are released without counting an attempt, and the streams pause until kombu
+has room again. Acknowledgements of quick tasks are sent in batches, because each request costs about as much CPU as a
+task.
 
 A thread does this housekeeping, because kombu's loop may be busy with a task.
 """
@@ -171,7 +172,8 @@ class Inbox:
     def requeue(self, tag: int) -> None:
         """Requeue a message that its consumer has rejected.
 
-        An unordered message is replaced by a copy marked as redelivered, because the node does not record a release.
+        An unordered message is replaced by a copy that is marked as redelivered. The copy is needed because the node
+        does not record that a packet was given back.
         """
         delivery = self._unacked.get(tag)
         if delivery is None or delivery.packet is None or _message.repo_of(delivery.envelope) is not None:
@@ -204,7 +206,7 @@ class Inbox:
 
     def _open(self, queue: str, credit: int) -> Consumer:
         self._queues.create(queue)
-        # The node may keep renewing a blocked worker's leases for a day (`stall`): Celery has its own time limits.
+        # `stall` lets the node renew a blocked worker's leases for a day, because Celery has its own time limits.
         options = StreamOptions(
             group_of(queue), lease=self._queues.lease, max_batch=1, existing_group=True, stall=86400
         )
@@ -251,7 +253,7 @@ class Inbox:
                 info = envelope["delivery_info"]
                 info["redelivered"] = info.get("redelivered") or packet.attempt > 1
                 return envelope, packet
-            # The task is not due yet: its eta is further away than a packet can be delayed. Publish it again.
+            # The task is not due yet, because its eta is beyond the longest delay of a packet. Publish it again.
             try:
                 self._put_again(feed, envelope, packet)
             except WaystationError as error:

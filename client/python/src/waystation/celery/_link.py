@@ -69,7 +69,8 @@ class Link:
             try:
                 return self.publish_exactly(repo, content, deliver_after=allowed or None, **options)
             except InvalidArgumentError as error:
-                # The delay exceeds the retention. Try a shorter one: our key may not be allowed to read the retention.
+                # The delay exceeds the retention. Guess a shorter delay, because our key may not be allowed to read the
+                # retention setting.
                 if error.field != "deliver_after" or allowed < 1:
                     raise
                 self._longest_delay = allowed / 4

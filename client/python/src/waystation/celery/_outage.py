@@ -1,7 +1,8 @@
 """Decides for how long a request is retried while the cluster does not accept it.
 
-A sender gets an error after its timeout, because it can tell its user. Running tasks and Celery beat wait until the
-cluster is back: after an error, Celery would drop the next step of a chain, a retry, a result or a scheduled task.
+A sender gets an error after its timeout, because the sender can report the error to its user. Running tasks and Celery
+beat wait until the cluster is back. If they got an error instead, Celery would drop the next step of a chain, a retry,
+a result or a scheduled task.
 """
 
 from __future__ import annotations

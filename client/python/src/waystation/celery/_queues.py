@@ -21,7 +21,8 @@ from ._link import Link, UnsupportedError
 
 OPTIONS = ("confirm_publish", "eta_lead", "lease", "priority_steps", "queue_order_strategy")
 
-# Higher than the node's default of 5, because killing a worker uses up one attempt of each task that it has prefetched.
+# The node's default of 5 is too low, because each task that a worker has prefetched loses an attempt if the worker is
+# killed.
 _MAX_ATTEMPTS = 10
 _MAX_NAME = 128 - len("celery.")  # a group's name has at most 128 bytes
 _ARGUMENTS = ("x-max-priority", "x-message-ttl", "x-queue-type", "x-queue-mode", "x-ha-policy")

@@ -44,7 +44,7 @@ def note_outage(task_id: str) -> None:
 
 
 def has_overrun(task_id: str) -> bool:
-    """Report whether an acks_late task that waited for the cluster has passed its hard time limit, so must rerun."""
+    """Report whether an acks_late task passed its hard time limit while waiting for the cluster. If so, it reruns."""
     return time.time() >= _deadlines.get(task_id, math.inf)
 
 
