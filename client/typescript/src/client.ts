@@ -28,8 +28,8 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
   /** How long a publish or another call keeps trying. Default: 60 s. Pass `Infinity` to retry without a limit. */
   timeoutMs?: number | undefined;
   /**
-   * A stable name for this publisher. After its first publish, the cluster refuses packets from earlier processes with that name.
-   * The name does not deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
+   * A stable name for this publisher. After this client's first publish, the cluster refuses packets from earlier processes with
+   * that name. The name does not deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
    */
   producer?: string | undefined;
   /** How many packets may wait for their receipts before the client counts as full. Default: 4,096. */
@@ -109,8 +109,8 @@ export class Client {
   }
 
   /**
-   * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined, and a repository's packets
-   * are stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
+   * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined. A repository's packets are
+   * stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
    * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
    */
   publish(repo: string, content: Content, options: PublishOptions = NO_OPTIONS): Promise<Receipt> {
@@ -237,9 +237,9 @@ export class Client {
 
   /**
    * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run
-   * one at a time and in order. The worker stops on `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or `close`, and the
-   * promise resolves once it has finished its packets. It reconnects automatically. It rejects only if a node refuses
-   * the worker permanently, or if the worker stops before the node has answered.
+   * one at a time and in order. The worker stops on `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or `close`. It
+   * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
+   * if a node refuses the worker permanently, or if the worker stops before the node has answered.
    */
   work(group: string, handler: Handler, options: WorkOptions = {}): Promise<void> {
     return this.#workers.work(group, handler, options);
@@ -256,8 +256,8 @@ export class Client {
   }
 
   /**
-   * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after `timeoutMs`.
-   * A program needs to call this only if it ends with `process.exit`.
+   * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after
+   * `timeoutMs`. A program needs to call this method only if the program ends with `process.exit`.
    */
   async close(options: Pick<CallOptions, "timeoutMs"> = {}): Promise<void> {
     checkOptions(options, CLOSE_OPTIONS);

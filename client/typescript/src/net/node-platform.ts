@@ -97,7 +97,8 @@ class NodeTransport implements Transport {
       }));
     });
     request.end(body);
-    // Pass no error to `destroy`. Just after the response has ended, the socket has no error listener, so the process would crash.
+    // Pass no error to `destroy`. An error would crash the process just after the response has ended, when the socket
+    // has no error listener.
     return { response, mayHaveArrived: () => connected, abort: () => request.destroy() };
   }
 

@@ -46,7 +46,7 @@ export function startPulseThread(): Promise<void> {
   }));
 }
 
-/** Has the thread repeat the request until `signal` aborts. Resolves after the first request. The certificates are PEM texts. */
+/** Repeats the request in the pulse thread until `signal` aborts. Resolves after the first request. The certificates are PEM texts. */
 export function repeatInThread(request: HttpRequest, certificates: object, intervalMs: number, signal: AbortSignal): Promise<void> {
   const { path } = request;
   if (thread === undefined || signal.aborted) return Promise.resolve();

@@ -1,23 +1,22 @@
 // Tracks which nodes are near and which have stopped answering.
 //
-// Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
-// without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second,
-// while another node does answer. If no node answers, none is blamed, because the client's own network may be at fault.
+// Nodes are probed with /readyz. A node's round trip is the duration of its fastest probe. If a link breaks, a connection hangs without an
+// error. So the client watches for silence. A node counts as silent if it has answered no request and no probe for about a second, and
+// another node has answered. If no node answers, none is blamed, because the client's own network may be at fault.
 //
-// There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
-// for the Go client.
+// There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules for the Go client.
 import { unref } from "../timing.js";
 
 /** A node's silence is measured by counting ticks, so that a blocked event loop is not mistaken for a silent node. */
 const TICK_MS = 200;
-/** The longest time between two probes of a node that is in use. The next constant is that limit for a failed node. */
+/** The longest time between two probes of a node that is in use. For a failed node, the limit is MAX_RETRY_INTERVAL_MS. */
 const CHECK_INTERVAL_MS = 2000;
 const MAX_RETRY_INTERVAL_MS = 5000;
 /** After the first node has answered a probe, how long to wait for the others before choosing a node. */
 const GRACE_MS = 25;
 /** How long the first requests wait for any node to answer a probe. */
 const MAX_MEASURING_MS = 1000;
-/** How long a failed node is avoided. Probes cannot decide sooner: a node that is cut off reports itself ready for this long. */
+/** How long a failed node is avoided. Probes cannot end this time early: a node that is cut off reports itself ready for this long. */
 const AVOID_MS = 5000;
 /** How many probes measure a node's round trip. A node that seems far gets CERTAIN_SAMPLES probes, because it may only be busy. */
 const FIRST_SAMPLES = 3;

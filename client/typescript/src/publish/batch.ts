@@ -16,7 +16,7 @@ export class BatchError extends WaystationError {
 
 /**
  * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later
- * packets that were already sent, because the packets are numbered and it accepts no gap.
+ * packets that were already sent, because it accepts no gap in the packet numbers.
  */
 export function publishBatch(publisher: Publisher, packets: Encoded[], options: CallOptions): Promise<Receipt[]> {
   return new Promise((resolve, reject) => {

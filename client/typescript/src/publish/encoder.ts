@@ -32,7 +32,8 @@ export class Encoder {
     // The node recognizes a resent packet by its number. An unordered packet is not numbered, so it needs an id instead.
     if (options.unordered && !options.id && !options.idByContent) options = { ...options, id: randomName() };
     const send = this.tracing?.send(repo, content, options);
-    // The node stores all Unicode spellings of a name in one repository, but would expect separate packet numbers for each.
+    // Normalize the name. The node stores all Unicode spellings of a name in one repository, but it tracks packet
+    // numbers for each spelling.
     if (NOT_ASCII.test(repo)) repo = repo.normalize("NFC");
     try {
       const bytes = this.compressAndWrite(repo, content, send?.options ?? options);

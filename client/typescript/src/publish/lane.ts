@@ -1,14 +1,14 @@
-// A lane is the queue of one repository. It selects the next packets to send, gives them consecutive numbers
-// (positions), and processes the node's answers. It has no clock and no IO.
+// A lane is the queue of one repository. It selects the next packets to send, gives them consecutive numbers (positions), and
+// processes the node's answers. It has no clock and no IO.
 //
-// The node accepts a producer's positions only in order, and answers a repeated position with the original receipt. So
-// after any failure the lane resends from its oldest packet, without knowing what arrived. Requests on different
-// connections can overtake each other, so a lane has at most one request in flight. The caller must call `answer` after each `take`.
+// The node accepts a producer's positions only in order, and answers a repeated position with the original receipt. So after any
+// failure the lane resends from its oldest packet, without knowing what arrived. Requests on different connections can overtake
+// each other, so a lane has at most one request in flight. The caller must call `answer` after each `take`.
 //
-// A packet gets its position when it is first sent, and a position is never used for another packet. If a numbered
-// packet ends without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets
-// are then renumbered from 1 under a higher generation number, the epoch. Before that, packets with an unknown outcome
-// are resent under their old positions, because they may have been accepted there.
+// A packet gets its position when it is first sent, and a position is never used for another packet. If a numbered packet ends
+// without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets are then renumbered from
+// 1 under a higher generation number, the epoch. Before that, packets with an unknown outcome are resent under their old
+// positions, because they may have been accepted under those positions.
 import { errorOf } from "../errors.js";
 import { MAX_OVERHEAD, type Outgoing, type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
@@ -136,8 +136,9 @@ export class Lane<E extends Entry> {
         return;
       case "GAP":
       case "UNKNOWN_PRODUCER": {
-        // The node lacks an earlier packet. If that packet was in this request, a resend or a try that is still in flight will
-        // supply it. Otherwise the gap is permanent: the packet was dropped, or the node has lost its state, as after a restore.
+        // The node lacks an earlier packet. If that packet was in this request, the gap is temporary: the packet will
+        // be resent, or is still in flight. Otherwise the gap is permanent: the packet was dropped, or the node has
+        // lost its state, for example in a restore from a backup.
         const expected = refusal.code === "GAP" ? refusal.expectedSequence : 1;
         if (wasSent(expected) || expected > entry.position) return;
         entry.maybeAccepted = false;
@@ -162,7 +163,7 @@ export class Lane<E extends Entry> {
     else if (accepted === this.limit) this.limit = Math.min(MAX_IN_FLIGHT, this.limit + (this.limit >> 1));
   }
 
-  /** Removes finished packets. One that may have been stored stays as long as a later packet has an unknown outcome. */
+  /** Removes finished packets. A packet that may have been stored is kept while a later packet has an unknown outcome. */
   private tidy(): void {
     this.untidy = false;
     const lastUnknown = this.entries.findLastIndex((entry) => entry.maybeAccepted && !entry.ended);

@@ -5,15 +5,15 @@ import { malformed } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
 
 /**
- * The client's producer name and epoch. An epoch is one generation of packet numbers, and the node refuses all but the highest. A
- * random name is unique, so the client raises its epochs itself. For a name that the user has set, the cluster issues them.
+ * The client's producer name and epoch. An epoch is one generation of packet numbers. The node accepts only the highest epoch. If the name
+ * is random, it is unique, so the client raises the epoch itself. If the user has set the name, the cluster issues the epochs.
  */
 export class Producer {
   /** The producer's name, encoded as the first field of a Position message. */
   readonly field: Uint8Array;
   /** The epoch in which a new repository's packets are numbered. For a name that the user set, it is 0 until `open` succeeds. */
   epoch: number;
-  /** Whether a requested epoch has not arrived yet. It stays true after a failed request, because the cluster may have issued the epoch. */
+  /** True while the client waits for a new epoch. It stays true after a failed request, because the cluster may have issued the epoch. */
   awaitsEpoch = false;
   private opening: Promise<void> | undefined;
 

@@ -1,17 +1,17 @@
 // The publishing pipeline
 //
-// The packets of a repository must be stored in order and exactly once, despite failures. Thousands must be in flight, because each
-// receipt waits for an fsync on a majority of the replicas. If one repository's packets are refused, other repositories must not wait.
+// The packets of a repository must be stored in order and exactly once, despite failures. Thousands of packets must be in flight, because
+// each receipt waits for an fsync on a majority of the replicas. If one repository's packets are refused, other repositories must not wait.
 //
-// 1. The encoder checks and encodes the packet before the caller's publish call returns.
-//  2. `push` counts it in the window, and appends it to the lane of its repository (lane.ts).
-//  3. `pump` runs once the caller's task has ended, so the packets of one task share requests without a timer. It queues
-//     each ready lane for the node that the router names, and gathers the lanes of a node into frames.
-//  4. The sender posts a frame, and returns a result for each packet. Meanwhile its lanes collect their next packets.
-// 5. Each lane processes its results. Then `advance` starts the lane's next step: sending, backing off, or getting a new epoch.
+//  1. The encoder checks and encodes the packet before the caller's publish call returns.
+//  2. `push` counts the packet against the limit on unconfirmed packets, and appends it to its repository's queue, the lane (lane.ts).
+//  3. `pump` runs after the caller's task has ended, so the packets of one task can share requests without a timer. The router chooses a
+//     node for each ready lane. `pump` then gathers the packets for each node into requests (frames).
+//  4. The sender posts a frame, and returns a result for each packet. Meanwhile the frame's lanes collect their next packets.
+//  5. Each lane processes its results. Then `advance` starts the lane's next step: sending, backing off, or getting a new epoch.
 //
-// While packets wait, the timer for their deadlines keeps the process alive. So a program that ends normally sends them,
-// or gets their errors. An idle publisher has no timer and no request.
+// While packets wait, the timer for their deadlines keeps the process alive. So a program does not end normally until each packet is stored
+// or has failed. An idle publisher has no timer and no request.
 import { errorOf, type WaystationError } from "../errors.js";
 import type { CallOptions, Connection } from "../net/connection.js";
 import { backoffMs, onAbort, unref, watchdog } from "../timing.js";
@@ -136,7 +136,7 @@ export class Publisher {
     return lane;
   }
 
-  /** Forgets idle repositories. Their numbering must restart in a higher epoch, which only a randomly named producer can pick. */
+  /** Forgets idle repositories. Their numbering must then restart in a higher epoch. Only a producer with a random name can pick epochs. */
   private evictIdleLanes(): void {
     for (const [name, lane] of this.producer.stableName === undefined ? this.lanes : []) {
       if (this.active.has(lane)) continue;
@@ -163,7 +163,7 @@ export class Publisher {
       lane.startEpoch(producer.stableName === undefined ? lane.epoch + 1 : producer.epoch);
       this.advance(lane);
     } else if (lane.fenced && !producer.awaitsEpoch) {
-      // The node knows a higher epoch of our producer name. This client has not requested one, so another process uses the name.
+      // The node knows a higher epoch of our producer name. This client has not requested that epoch, so another process uses the name.
       this.connection.platform.defer(() => this.fail(lane, producer.fencedError()));
     } else {
       producer.open(this.requests.signal).then(

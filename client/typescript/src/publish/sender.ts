@@ -47,7 +47,7 @@ export class Sender {
       if (performance.now() - startedAt >= silenceMs) this.unanswered++;
       const error = failure instanceof WaystationError ? failure : errorOf("UNKNOWN", messageOf(failure));
       const refusal = this.refusalOfFrame(address, error, frame.length);
-      // A refusal of the whole request, such as for a revoked key, says nothing about earlier tries, which may have stored a packet.
+      // The node may refuse the whole request, for example for a revoked key. An earlier try may still have stored a packet.
       const unknown = errorOf("UNKNOWN", error.message);
       return frame.map((entry) => (entry.maybeAccepted && refusal === error && !error.retriable ? unknown : refusal));
     }
@@ -68,7 +68,8 @@ export class Sender {
       return again;
     }
     this.router.failed(address);
-    // Always retry an error from a discovered address. That node's certificate may be for another name, while other nodes work.
+    // Always retry after an error from a discovered address. That node may have a certificate for another name, and
+    // other nodes may still work.
     return error.retriable || this.connection.settings.addresses.includes(address) ? error : again;
   }
 }

@@ -1,5 +1,5 @@
-// The part of "@opentelemetry/api" that the client uses. The application passes that module in, so the package neither
-// depends on it nor makes a bundler look for it.
+// The part of "@opentelemetry/api" that the client uses. The application passes that module in. So this package does
+// not depend on the module, and a bundler does not look for it.
 
 export type Attributes = Record<string, string | number | boolean>;
 

@@ -23,7 +23,7 @@ export interface PacketOptions {
   priority?: Priority | undefined;
   /** Declares that the content is already compressed. */
   contentEncoding?: ContentEncoding | undefined;
-  /** The packet becomes a dead letter if it still waits this long after the cluster accepted it. */
+  /** The packet becomes a dead letter if it is still waiting after this time, counted from when the cluster accepted it. */
   timeToLiveMs?: number | undefined;
   /** The packet is not delivered until this long after the cluster accepted it. */
   deliverAfterMs?: number | undefined;

@@ -1,4 +1,4 @@
-/** Pauses a worker whose handler keeps failing, so that an outage does not use up the packets' attempts. */
+/** Pauses a worker whose handler fails repeatedly, so that an outage does not use up the packets' attempts. */
 export interface BreakerOptions {
   /** The number of consecutive failures that opens the breaker. The default is 5. */
   failures?: number;

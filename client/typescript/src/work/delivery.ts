@@ -133,7 +133,7 @@ export class Delivery implements BatchPacket, Limited {
     this.#call!.limitFrom = performance.now() + delayMs;
   }
 
-  /** Attaches the packet to a handler call. A packet that an earlier call left unsettled loses that call's result. */
+  /** Attaches the packet to a handler call. If an earlier call left the packet unsettled, the result from that call is discarded. */
   join(call: CallState): void {
     this.#call = call;
     this.discardReply();

@@ -19,11 +19,11 @@ export interface DispatcherHost {
   wake(): void;
 }
 
-/** How long a lease waits for a free handler before it is returned, or a packet that may crash the worker waits to run alone. */
+/** How long a lease waits for a free handler before it is returned. It also limits how long an `isolated` packet waits to run alone. */
 const MAX_WAIT_MS = 1000;
 /** After this many consecutive packets of one repository, the other waiting repositories get their turn. */
 const PACKETS_PER_TURN = 32;
-/** After a handler pauses the group, packets that arrive within this time are given back. Other partitions learn of it late. */
+/** After a handler pauses the group, packets that arrive within this time are given back. Other partitions learn of the pause late. */
 const HOLD_SPREAD_MS = 250;
 
 /** Starts handler calls for the repositories that have leased packets, and turns the calls' outcomes into settlements. */
@@ -39,7 +39,7 @@ export class Dispatcher {
   unconfirmedReturns = 0;
   /**
    * The repository whose next packet may have crashed earlier workers. That packet starts only when no other packet waits in this worker.
-   * Each crash uses up an attempt of every packet that the worker holds, so harmless packets would become dead letters too.
+   * Otherwise each crash would use up an attempt of every packet that the worker holds, and harmless packets would become dead letters too.
    */
   isolated: Lane | undefined;
   private isolatedAt = 0;

@@ -1,4 +1,6 @@
-/** From this round trip on, a worker asks for more packets. On a local network, a settlement takes less, even with its fsync. */
+/**
+ * A worker asks for more packets if its round trip is at least this long. A settlement on a local network is faster, even with its fsync.
+ */
 const MIN_FAR_ROUND_TRIP_MS = 40;
 /** Up to this round trip, the default number of packets that a worker holds keeps its handlers busy. */
 const USUAL_ROUND_TRIP_MS = 5;
@@ -10,7 +12,7 @@ const PERIOD_MS = 10_000;
 
 /**
  * Measures how long the cluster takes to answer a settlement. A worker that may hold N packets (its credit) finishes at
- * most N per round trip. So a worker that is far from the leaders multiplies its default credit.
+ * most N packets per round trip. So a worker that is far from the leaders multiplies its default credit.
  */
 export class LeaderDistance {
   /** The shortest round trip of the current period, and of the previous period. */

@@ -21,7 +21,7 @@ export class Lane implements LeaseRef {
   failed = false;
   /** Whether the lease has expired or was revoked. */
   lost = false;
-  /** True if the lease was given up on an earlier stream. If the node still considers it valid, it delivers the packets again. */
+  /** True if the lease was given up on an earlier stream. If the lease is still valid, the node delivers its packets again. */
   mayRegain = false;
   /** The token of a lease whose packets must not start, because a handler has paused the whole group. */
   heldToken = 0;
@@ -34,7 +34,7 @@ export class Lane implements LeaseRef {
   renewAt = 0;
   /** The send times of the unanswered renewals. */
   renewalsSent: number[] = [];
-  /** For how long the node has refused renewals on this stream. Late answers do not count: they may be queued behind deliveries. */
+  /** For how long the node has refused renewals on this stream. A late answer is no refusal: it may be queued behind deliveries. */
   refusedMs: number | undefined;
 
   /** Whether the repository is queued for a free handler, and since when. */
@@ -74,15 +74,15 @@ const MIN_RESEND_DELAY_MS = 5;
 const RENEWAL_PATIENCE_MS = 2500;
 
 /**
- * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock
- * and no IO; times are milliseconds on the caller's monotonic clock. Its rules:
+ * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock and no IO; times
+ * are milliseconds on the caller's monotonic clock. Its rules:
  *
  * - A grant is one lease with its packets. A repository's packets run one at a time, in the order of delivery.
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
- * - A grant that is redelivered after a reconnect adds only unknown packets, so none runs twice.
- * - The clock alone never ends a lease, because the node renews it while the event loop is blocked.
- * After a lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when
- *   the node says so, or when the event loop has run for a lease's length without a confirmation.
+ * - After a reconnect, a grant may arrive again. Only unknown packets are added, so no packet runs twice.
+ * - The clock alone never ends a lease, because the node renews the lease while the event loop is blocked. After a
+ *   lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when the node says so, or
+ *   when the event loop has run for a lease's length without a confirmed renewal.
  */
 export class Ledger {
   readonly lanes = new Map<string, Lane>();
@@ -90,7 +90,7 @@ export class Ledger {
   readonly unsent = new Set<Lane>();
   /** The number of settlements that the node has not answered. */
   unanswered = 0;
-  /** For each repository, the token of the newest lease that has ended on this stream. Packets that still arrive under it must not run. */
+  /** For each repository, the token of the newest lease that has ended on this stream. Late packets of that lease must not run. */
   private readonly endedGrants = new Map<string, number>();
 
   /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
@@ -257,7 +257,8 @@ export class Ledger {
 
   dropIfUnused(lane: Lane): void {
     if (lane.queue.length > 0 || lane.call !== undefined || lane.settlements.length > 0) return;
-    // Wait for pending renewals. If more packets of this lease recreated the state, an old answer would confirm a newer renewal.
+    // Keep the lane until its renewals are answered. Otherwise more packets of this lease could recreate the lane, and
+    // an old answer would be mistaken for the answer to a newer renewal.
     if (lane.renewalsSent.length > 0) return;
     if (this.lanes.get(lane.repo) === lane) this.lanes.delete(lane.repo);
   }
@@ -274,7 +275,7 @@ export class Ledger {
   }
 }
 
-/** If the node permanently refuses a settlement's follow-up packets, fails the attempt, so that a later dead letter shows why. */
+/** Fails the attempt if the node permanently refuses a settlement's follow-up packets. A later dead letter then shows the cause. */
 function failIfNextRefused(settlement: Settlement, error: WaystationError): boolean {
   if (settlement.next === undefined) return false;
   if (error.code !== "INVALID_ARGUMENT" && error.code !== "PERMISSION_DENIED") return false;

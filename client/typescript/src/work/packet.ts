@@ -51,7 +51,7 @@ export interface Output {
 export interface Packet extends PacketData {
   /** The content as UTF-8. */
   readonly text: string;
-  /** Aborts when the lease is lost, the time limit is reached, or a stopping worker can wait no longer. It stays active during a drain. */
+  /** Aborts when the lease is lost, the time limit is reached, or a stopping worker can wait no longer. A drain alone does not abort it. */
   readonly signal: AbortSignal;
   readonly output: Output;
   /** Reports the attempt's actual cost to the group's budget. The cost applies even if the handler fails. */

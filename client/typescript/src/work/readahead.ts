@@ -7,14 +7,14 @@ import type { WorkConfig } from "./options.js";
 const READ_AHEAD_MS = 500;
 
 /**
- * Decides how many packets the worker asks for. Other workers cannot get a packet that waits here, and it uses up an
- * attempt if the process is killed. So the worker holds only as many as it can start within half a second. It does not
- * prefetch before its first packet, or while it handles packets that may have crashed earlier workers.
+ * Decides how many packets the worker asks for. A packet that waits in this worker is unavailable to other workers. It also loses
+ * an attempt if this process is killed. So the worker holds only as many packets as it can start within half a second. The worker
+ * does not prefetch before its first packet, or while it handles packets that may have crashed earlier workers.
  */
 export class ReadAhead {
   /** True if leases were returned to the node, and no handler has finished since then. */
   stalled = false;
-  /** Whether the latest packet may have crashed an earlier worker. If so, more packets from the same crash may follow. */
+  /** Whether the latest packet may have crashed an earlier worker. If so, the other packets of the crashed worker may arrive next. */
   afterSuspect = false;
   readonly distance = new LeaderDistance();
   /** The moving average of the handler's time; undefined until a handler has returned. */
@@ -53,7 +53,10 @@ export class ReadAhead {
     this.rampSuccesses = 0;
   }
 
-  /** Returns how many packets to hold: those of running repositories, one call's packets per free handler, and some to prefetch. */
+  /**
+   * Returns how many packets to hold. It adds up the packets of running repositories, one call's packets for each free
+   * handler, and a prefetch.
+   */
   credit(isolated: Lane | undefined): number {
     let free = this.handlerLimit;
     let ahead = 0;
@@ -78,16 +81,18 @@ export class ReadAhead {
   }
 }
 
-/** Counts the deliveries that count against the worker's limit. Those marked `extra` do not, and always come first in the list. */
+/**
+ * Returns how many deliveries count against the worker's limit. Deliveries marked `extra` do not count, and always come first in the list.
+ */
 function creditUsed(deliveries: Delivery[]): number {
   const first = deliveries.findIndex((delivery) => !delivery.extra);
   return first < 0 ? 0 : deliveries.length - first;
 }
 
 /**
- * Estimates how long a delivery was in transit. The lease's start time comes from the node's clock, so the offset
- * between the two clocks is needed. The offset starts at 0, and each renewal sets it to a lower bound. An offset that
- * is too small is safe: the delivery then seems older than it is, which only causes an early renewal.
+ * Estimates how long a delivery was in transit. The lease's start time comes from the node's clock, so the offset between the two
+ * clocks is needed. The offset starts at 0, and each renewal provides a new estimate, which is never above the true offset. An
+ * offset that is too small is safe: the delivery then seems older than it is, which only causes an early renewal.
  */
 export class NodeClock {
   private behindMs = 0;

@@ -33,7 +33,7 @@ export function doneSettlement(packet: Delivery): Settlement {
   const settlement = newSettlement(packet, Outcome.Done);
   try {
     settlement.result = encodeResult(packet.result);
-    // Limit chains of follow-up packets. The node does too, but its refusal would arrive after the lease's next packet has started.
+    // Limit chains of follow-up packets. The node limits them too, but its refusal would arrive after the lease's next packet has started.
     if (packet.nextPackets !== undefined && packet.depth >= MAX_DEPTH) {
       throw new Dead(`a packet of depth ${packet.depth} cannot have next packets: check that the chain does not feed itself`);
     }

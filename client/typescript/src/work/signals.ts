@@ -29,7 +29,7 @@ export function onStopSignal(drain: () => void, hurry: () => void, flush: () => 
     if (performance.now() - firstAt < SAME_SIGNAL_MS) drain();
     else hurry();
   };
-  // Prepend, because `notify` counts the program's own listeners, and one added with `once` is removed as soon as it runs.
+  // Run before the program's listeners. `notify` counts them, and would otherwise miss a `once` listener, which is removed when it runs.
   if (subscribers.size === 0) for (const name of SIGNALS) host?.prependListener?.(name, notify);
   subscribers.add(subscriber);
   return () => {

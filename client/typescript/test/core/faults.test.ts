@@ -28,7 +28,7 @@ for (const [seed, producer] of [[1], [2], [3, "stable"]] as const) {
       switch (network(10)) {
         case 0: return undefined;
         case 1: return pass().then(() => undefined);
-        // Do not delay a request that opens the producer name. Arriving late, it would look like another process taking the name over.
+        // Do not delay a request that opens the producer name. If it arrived late, another process would seem to have taken the name.
         case 2: if (!body.includes('{"producer"')) delayed.push(pass); return undefined;
         case 3: return { status: 429, body: "slow down" };
         default: return pass();

@@ -29,7 +29,8 @@ async function load(url: string, name: string): Promise<ModuleHandler> {
   const exported = (key: string): unknown[] => [module[key], (module.default as Record<string, unknown> | undefined)?.[key]];
   const handler = exported(name).find((f) => typeof f === "function") as ((input: Input) => unknown) | undefined;
   if (handler === undefined) throw new Error(`it exports no function as "${name}"`);
-  // The handler's module must export the OpenTelemetry API, because the worker cannot pass its copy to another thread or process.
+  // The handler's module must export the OpenTelemetry API, because the worker cannot pass its own copy of the API to
+  // another thread or process.
   const api = exported("tracing").find(isOpenTelemetry);
   return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
