@@ -55,8 +55,8 @@ func (r *fallbackResult) encode() []byte {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-// maxPostponed limits how many packets are remembered as due for the fallback. Those that another
-// worker finishes are never removed.
+// maxPostponed limits how many packets are remembered as due for the fallback. The limit is needed because a packet is
+// never forgotten if another worker finishes it.
 const maxPostponed = 10_000
 
 // postponeFallback defers the fallback to d's next attempt if the failed handler has written live

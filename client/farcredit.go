@@ -2,12 +2,12 @@ package client
 
 import "time"
 
-// A worker's credit is how many packets it may hold, so it finishes at most that many per round
-// trip to the leader. The default suits a local network, so a distant worker raises its credit. It
-// still takes no more packets than its handlers can start soon.
+// A worker's credit is how many packets it may hold. The worker finishes at most that many packets per round trip to
+// the leader. The default credit suits a local network, so a distant worker raises its credit. The worker still takes
+// no more packets than its handlers can start soon.
 const (
-	// minFarRoundTrip is the round trip from which the credit is raised. A settlement on a local
-	// network is faster, even with its fsync.
+	// The credit is raised if the round trip is at least minFarRoundTrip. A settlement on a local network is faster,
+	// even with its fsync.
 	minFarRoundTrip = 40 * time.Millisecond
 	// usualRoundTrip is the longest round trip at which the default credit keeps the handlers busy.
 	usualRoundTrip = 5 * time.Millisecond

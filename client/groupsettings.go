@@ -67,8 +67,8 @@ type GroupSettings struct {
 	// (superseded) when a later packet of its repository has the same value for that property. If
 	// NewestBy is empty, every packet is delivered.
 	NewestBy *string
-	// Debounce delays a packet until, for this long, no further packet has arrived that would replace
-	// it under NewestBy. DebounceMax limits the total delay. Both are at most 24 h; 0 turns them off.
+	// Debounce is how long a packet waits for a newer packet to replace it (see NewestBy). Each replacement restarts
+	// the wait. DebounceMax limits the total delay. Both are at most 24 h; 0 turns them off.
 	Debounce, DebounceMax *time.Duration
 	// If StopSuperseded is true, a newer packet also replaces one that is being handled. The handler
 	// is stopped with [ErrLeaseRevoked].

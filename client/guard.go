@@ -27,16 +27,15 @@ func WithPacketTimeout(d time.Duration) WorkOption {
 	return func(c *workConfig) { c.packetTimeout = d }
 }
 
-// WithFallback calls h for each packet whose handler panicked, timed out, or returned an error that
-// is not from [Dead]. It is not called if the lease is lost. h gets a new [WithPacketTimeout]
-// period.
+// WithFallback calls h for each packet whose handler panicked, timed out, or returned an error that is not from [Dead].
+// h is not called if the lease is lost. The timeout of [WithPacketTimeout] restarts for h.
 //
-// If h returns nil, the packet is done, and its result is the [FallbackResult] of the handler's
-// error and h's result. Otherwise the handler's error settles the packet, with h's error appended
-// to its text. If the FallbackResult would exceed the size limit, only h's result is stored.
+// If h returns nil, the packet is done, and its result is a [FallbackResult], which holds the handler's error and h's
+// result. If the FallbackResult would exceed the size limit, only h's result is stored. If h fails, the handler's error
+// settles the packet, with h's error appended to its text.
 //
-// If the handler has written to [Delivery.Output], h must start with empty output, which needs a new attempt. So the
-// packet is retried without counting an attempt, and goes straight to h when this worker gets it again.
+// h must start with empty output. If the handler has written to [Delivery.Output], h therefore needs a new attempt. The
+// packet is then retried without counting an attempt, and goes straight to h when this worker gets it again.
 func WithFallback(h Handler) WorkOption {
 	return func(c *workConfig) { c.fallback = h }
 }

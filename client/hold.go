@@ -29,9 +29,9 @@ func HoldGroup(err error, delay time.Duration) error {
 
 func holdsGroup(err error) bool { return errors.As(err, new(*holdError)) && !IsDead(err) }
 
-// holdSpreadTime is how long a worker gives new packets back after it has asked to pause the group,
-// because other partitions learn of the pause late. It is shorter than the pause, because an older
-// relay does not pause, and would deliver the same packets again and again.
+// After a worker has asked to pause the group, it gives new packets back for the time holdSpreadTime. Packets can still
+// arrive, because other partitions learn of the pause late. The worker does not give packets back for the whole pause:
+// an older relay does not pause, and would deliver the same packets again and again.
 const holdSpreadTime = 250 * time.Millisecond
 
 // onHold runs when a handler pauses the group. It marks queued and arriving packets to be given

@@ -7,23 +7,22 @@ import (
 	"time"
 )
 
-// leaseLedger tracks what a worker holds: leases, their deliveries, and unanswered settlements. A
-// grant is one lease with its packets. The worker's node and the partition leader track the same
-// leases; package actors/delivery explains why.
+// leaseLedger tracks what a worker holds: leases, their deliveries, and unanswered settlements. A grant is one lease
+// with its packets. The worker's node and the partition leader track the same leases; package actors/delivery explains
+// why.
 //
-// The ledger has no goroutine, clock or IO. Times are durations on the caller's monotonic clock. It
-// enforces the worker's rules for order and leases (see "Leases and settlement" in
-// docs/internals/replication.md):
+// The ledger has no goroutine, clock or IO. Times are durations on the caller's monotonic clock. The ledger enforces
+// the worker's rules for order and leases (see "Leases and settlement" in docs/internals/replication.md):
 //
 //   - Deliveries of one repository run one at a time, in the order of their grant.
-//   - A failure ends its grant. The remaining deliveries are dropped without a settlement, and
-//     the relay grants them again, uncharged.
-//   - When a grant is redelivered after a lost connection (with the same token), only unknown
-//     deliveries are added, so nothing runs twice under one lease.
-//   - A renewed lease counts from the time the renewal was sent, so it expires here before it can
-//     expire at the relay. A new lease counts from its grant, using the delivery's estimated age.
-//   - A delivery that was in transit for a third of its lease does not run until the lease is
-//     renewed, because another worker may have the repository by then.
+//   - A failure ends its grant. The remaining deliveries are dropped without a settlement, and the relay grants them
+//     again without counting an attempt.
+//   - After a lost connection, the relay may deliver a grant again with the same token. The ledger adds only the
+//     deliveries that it does not know yet, so nothing runs twice under one lease.
+//   - A renewed lease starts at the time when the renewal was sent, so it expires here before it can expire at the
+//     relay. The start of a new lease is calculated from the delivery's estimated age.
+//   - A delivery that was in transit for a third of its lease does not run until the lease is renewed, because another
+//     worker may have the repository by then.
 type leaseLedger struct {
 	lanes          map[string]*leasedLane
 	free           []*leasedLane
@@ -152,8 +151,8 @@ const (
 // maxEndedGrants limits the size of leaseLedger.endedGrants.
 const maxEndedGrants = 1 << 16
 
-// leaseMargin ends a lease slightly earlier in the worker than at the relay. The relay reports whole
-// milliseconds, so the worker's estimate of the lease's start can be almost that much too late.
+// leaseMargin ends a lease slightly earlier in the worker than at the relay. The relay reports whole milliseconds, so
+// the worker's estimate of the lease's start can be almost one millisecond too late.
 const leaseMargin = time.Millisecond
 
 func newLeaseLedger() *leaseLedger {
@@ -407,8 +406,8 @@ func (ld *leaseLedger) onReconnect(now time.Duration) {
 	}
 }
 
-// dropIfUnused removes and recycles l if it has no deliveries, settlements or unanswered renewals. If l were
-// removed earlier, an old renewal's answer could be mistaken for that of the repository's next renewal.
+// dropIfUnused removes and recycles l if it has no deliveries, settlements or unanswered renewals. If l were removed
+// earlier, the answer to an old renewal could be mistaken for the answer to the repository's next renewal.
 func (ld *leaseLedger) dropIfUnused(l *leasedLane) {
 	if ld.lanes[l.repo] != l {
 		return // already removed

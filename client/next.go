@@ -12,19 +12,19 @@ import (
 // levelTimeout limits how long Delivery.Then waits to learn whether the cluster supports follow-up packets.
 const levelTimeout = 10 * time.Second
 
-// Then adds packets that the relay publishes to the delivery's repository when the handler returns nil. These packets
-// and the settlement take effect together or not at all, so the next step is published exactly once. A packet's RepoID
-// may be empty. Every group whose filter matches gets the packets, including the handler's own group. To keep them from
-// that group, give the packets a Kind and let the groups filter by kind.
+// Then adds packets that the relay publishes to the delivery's repository when the handler returns nil. These packets and the
+// settlement take effect together or not at all, so the next step is published exactly once. A packet's RepoID may be empty.
+// Every group whose filter matches gets the packets, including the handler's own group. To prevent that, give the packets a Kind
+// and let the groups filter by kind.
 //
-// A settlement can publish at most 16 such packets, with a total size of 1 MiB. Their Depth is the delivery's Depth plus 1.
-// If a handler adds packets to a delivery of Depth 16, that delivery becomes a dead letter. This stops endless chains.
+// A settlement can publish at most 16 such packets, with a total size of 1 MiB. Their Depth is the delivery's Depth plus 1. If a
+// handler adds packets to a delivery of Depth 16, that delivery becomes a dead letter. This stops endless chains.
 //
 // If the client has a [Tracer], an empty Traceparent is set to [Delivery.ChildTraceparent].
 //
-// This method copies the packets. If it returns an error, it has added no packet, and the handler should return that
-// error. If the cluster is too old for this feature, the error does not count as an attempt. A client's first call
-// blocks while it asks the relay about this support. The method is not safe for concurrent use.
+// This method copies the packets. If it returns an error, it has added no packet, and the handler should return that error. If
+// the cluster is too old for this feature, the method returns an error that does not use up an attempt. A client's first call
+// blocks while the client asks whether the cluster supports the feature. The method is not safe for concurrent use.
 func (d *Delivery) Then(packets ...Packet) error {
 	next, size := slices.Clip(d.next), 0
 	for _, p := range packets {

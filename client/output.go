@@ -101,7 +101,7 @@ func (o *outputWriter) next(stored int) (data []byte, offset uint64, open bool) 
 
 // startOutput starts the goroutine that sends d's output. The caller holds w.mu.
 //
-// The sender continues after the lease has expired by the worker's clock, because the relay may still accept the
+// The goroutine continues after the lease has expired by the worker's clock, because the relay may still accept the
 // packet's settlement. If the lease has really ended, the relay refuses the output.
 func (w *worker) startOutput(d *Delivery) {
 	ctx, abort := context.WithCancelCause(w.handlerCtx)
@@ -151,8 +151,8 @@ func (c *Client) sendOutput(ctx context.Context, o *outputWriter, req *waystatio
 	}
 }
 
-// flushOutputs closes the outputs of a handler call, and waits until they are stored or abandoned, because the
-// relay refuses output after the settlement. The caller holds w.mu, which is released during the wait.
+// flushOutputs closes the outputs of a handler call, and waits until they are stored or abandoned. The wait is needed because the
+// relay refuses output that arrives after the settlement. The caller holds w.mu, which is released during the wait.
 func (w *worker) flushOutputs(batch []*Delivery) {
 	for i := 0; i < len(batch); i++ {
 		o := batch[i].output

@@ -54,19 +54,17 @@ func (c *Client) publish(ctx context.Context, p *Packet) (Receipt, error) {
 	return o.receipt, o.err
 }
 
-// PublishAsync queues p for sending and returns without waiting for the receipt. It blocks while
-// too many packets wait for receipts (see [WithWindow]). It also blocks for one call to the relay
-// when the client first uses Packet.Unordered, Packet.IDByContent or a name that needs
-// [Client.ResolveRepository]. Both waits end when ctx ends.
+// PublishAsync queues p for sending and returns without waiting for the receipt. It blocks while too many packets wait
+// for receipts (see [WithWindow]). It also blocks for one call to the relay when the client first uses one of these:
+// Packet.Unordered, Packet.IDByContent, or a name that needs [Client.ResolveRepository]. Both waits end when ctx ends.
 //
-// If PublishAsync returns nil, the done callback is called exactly once with the receipt or an
-// error. If PublishAsync returns an error, the callback is not called. The callback may be nil.
+// If PublishAsync returns nil, the done callback is called exactly once with the receipt or an error. If PublishAsync
+// returns an error, the callback is not called. The callback may be nil.
 //
-// The callback runs on one of the client's goroutines and must not block. In particular it must
-// never call Flush or Close, and it must not call PublishAsync while the window is full.
+// The callback runs on one of the client's goroutines and must not block. In particular it must never call Flush or
+// Close, and it must not call PublishAsync while the window is full.
 //
-// The caller may reuse p itself at once, but must not change its Content or Metadata until the
-// callback is called.
+// The caller may reuse p itself at once, but must not change its Content or Metadata until the callback is called.
 func (c *Client) PublishAsync(ctx context.Context, p *Packet, done func(Receipt, error)) error {
 	pkt := c.packetPool.Get().(*pendingPacket)
 	pkt.pooled = true

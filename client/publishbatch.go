@@ -16,16 +16,16 @@ type packetBatch struct {
 // errEarlierPacketFailed is the error of the packets that follow a failed one in a batch.
 var errEarlierPacketFailed = errors.New("an earlier packet of the batch was not accepted")
 
-// PublishBatch sends packets of one repository without waiting between them, and then blocks until
-// all packets have their receipts. The caller may reuse the packets as soon as it returns.
+// PublishBatch sends packets of one repository without waiting between them, and then blocks until all packets have
+// their receipts. The caller may reuse the packets as soon as PublishBatch returns.
 //
-// If a packet is refused, PublishBatch returns the receipts of the packets before it, and the error
-// belongs to packets[len(receipts)]. No later packet is accepted, so the caller can fix or skip that
-// packet and continue in order. With [WithoutPosition], later packets may be accepted. The same is
-// true if the refused packet or a later packet has Packet.Unordered.
+// If a packet is refused, PublishBatch returns the receipts of the packets before it, and the error belongs to
+// packets[len(receipts)]. No later packet is accepted, so the caller can fix or skip that packet and continue in order.
+// There are two exceptions, in which later packets may be accepted: the client uses [WithoutPosition], or
+// Packet.Unordered is set in the refused packet or a later packet.
 //
-// It retries temporary failures until ctx ends. Packets without a receipt may or may not have been
-// accepted then.
+// PublishBatch retries temporary failures until ctx ends. If ctx ends, packets without a receipt may or may not have
+// been accepted.
 func (c *Client) PublishBatch(ctx context.Context, packets []*Packet) ([]Receipt, error) {
 	events, packets := make([]*openEvent, len(packets)), slices.Clone(packets)
 	for i, p := range packets {

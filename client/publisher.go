@@ -11,61 +11,56 @@ import (
 
 // The publishing pipeline
 //
-// Publishing has three goals that pull against each other. The packets of a repository must be
-// stored in order and once, whatever fails. Thousands of packets must be in flight, because each
-// receipt waits for an fsync on a majority. And a repository that is refused must not delay the
-// others. A packet takes these steps:
+// Publishing has three goals that conflict. The packets of a repository must be stored in order and exactly once,
+// despite failures. Thousands of packets must be in flight, because each receipt waits for an fsync on a majority of
+// the replicas. If one repository's packets are refused, other repositories must not wait. A packet takes these steps:
 //
-//  1. Admission (publish.go, on the caller's goroutine). Client.enqueue compresses and validates
-//     the packet and resolves its repository's name. It then takes space in the publishWindow, and
-//     blocks if there is none. This is the only back-pressure: everything later is bounded by the
-//     window. Validating here matters, because a packet that the relay refuses forces the packets
-//     after it to be renumbered.
+//  1. Admission (publish.go, on the caller's goroutine). Client.enqueue compresses and validates the packet and
+//     resolves its repository's name. It then takes space in the publishWindow, and blocks if there is none. This is
+//     the only back-pressure: everything later is bounded by the window. Early validation matters: if the relay refused
+//     the packet, all later packets would have to be renumbered.
 //
-//  2. Queueing (publisher.push). The repository's hash selects a publisher. There are several only
-//     to spread the load over connections and cores. The packet is appended to its repository's
-//     publishLane, and the lane joins the ready list of its stream. Unordered packets share one
-//     lane for each partition (unordered.go).
+//  2. Queueing (publisher.push). The repository's hash selects a publisher. The client has several publishers only to
+//     spread the load over connections and cores. The packet is appended to its repository's queue (a publishLane), and
+//     the lane joins the ready list of its stream. Unordered packets share one lane for each partition (unordered.go).
 //
-//  3. Routing (routing.go). Each lane is pinned to one nodeStream, normally to its partition's
-//     leader. Nodes report the leaders on the stream itself, so the client never polls for them.
-//     Until it knows the leader, the client uses a near node, which forwards.
+//  3. Routing (routing.go). Each lane is pinned to one nodeStream, normally to its partition's leader. Nodes report the
+//     leaders on the stream itself, so the client never polls for them. Until the client knows the leader, it uses a
+//     near node, which forwards the packets.
 //
-//  4. Sending (sender.go, one goroutine per stream). The sender gathers packets from the ready
-//     lanes, in turn, into a frame. Batching needs no timer: the packets that arrive while one
-//     frame is written form the next. Only a small frame is held back, briefly, and only while
-//     several frames are unanswered. A packet gets its position (producer, epoch, number) when it
-//     is first sent, so one that is withdrawn earlier leaves no gap.
+//  4. Sending (sender.go, one goroutine per stream). The sender gathers packets from the ready lanes, in turn, into a
+//     frame. Batching needs no timer: while one frame is written, newly arriving packets are collected for the next
+//     frame. Only a small frame is held back, briefly, and only while several frames are unanswered. A packet gets its
+//     position (producer, epoch, number) when it is first sent, so a packet that is withdrawn earlier leaves no gap.
 //
-//  5. Receiving (receiver.go, one goroutine per stream). Each result carries its packet's index in
-//     the stream, which nodeStream.inFlight maps back to the lane. Results of different
-//     repositories arrive in any order.
+//  5. Receiving (receiver.go, one goroutine per stream). Each result carries its packet's index in the stream, which
+//     nodeStream.inFlight maps back to the lane. Results of different repositories arrive in any order.
 //
-//  6. Completion (complete.go). Window space is released first, then the callbacks run, and then
-//     Flush is notified. No lock is held during a callback.
+//  6. Completion (complete.go). Window space is released first, then the callbacks run, and then Flush is notified. No
+//     lock is held during a callback.
 //
-// Positions make pipelining safe. The relay accepts a producer's numbers only in order, and answers
-// a repeated number with the original receipt. So after any failure the client can resend
-// everything that has no receipt, without knowing what arrived. The price is that one refusal makes
-// the relay refuse all later packets of the repository. The lane then waits for its outstanding
-// answers, backs off, and resends from the oldest packet, while other lanes continue. If a numbered
-// packet fails permanently, the rest are renumbered under a new epoch (producer.go). Package
-// internal/order makes all these decisions, without IO. publisher.advance carries them out.
+// Positions make pipelining safe. The relay accepts a producer's numbers only in order, and answers a repeated number
+// with the original receipt. So after any failure the client can resend everything that has no receipt, without knowing
+// what arrived. The price is that one refusal makes the relay refuse all later packets of the repository. The lane then
+// waits for its outstanding answers, backs off, and resends from the oldest packet, while other lanes continue. If a
+// numbered packet fails permanently, the remaining packets are renumbered from 1 under a new epoch, which is a
+// generation of packet numbers (producer.go). Package internal/order makes all these decisions, without IO.
+// publisher.advance carries them out.
 //
-// When a partition's leader changes, its lanes wait until nothing is in flight on the old stream
-// and then switch, so that packets do not race on two paths. A dead leader never answers, so the
-// wait ends after switchTimeout, and the lane resends. If a stream breaks, its lanes resend at
-// once. Package nearby breaks the streams of a node that falls silent. If a node answers probes but
-// does not answer packets, the stream's watchdog closes the stream.
+// When a partition's leader changes, the partition's lanes wait until nothing is in flight on the old stream. Only then
+// do they switch streams, so that packets cannot overtake each other on two paths. A dead leader never answers, so the
+// wait ends after switchTimeout, and the lane resends. If a stream breaks, its lanes resend at once. Package nearby
+// breaks the streams of a node that falls silent. If a node answers probes but does not answer packets, the stream's
+// watchdog closes the stream.
 //
-// One supervisor goroutine per publisher (supervisor.go) does everything that depends on time: it
-// opens streams, and ends back-offs and overdue switches. A waiting lane thus costs a heap entry,
-// not a goroutine or a timer.
+// One supervisor goroutine per publisher (supervisor.go) does everything that depends on time: it opens streams, ends
+// back-offs, and ends the wait of lanes that are switching streams. A waiting lane thus costs a heap entry, not a
+// goroutine or a timer.
 //
-// publisher.mu guards all lanes and streams of a publisher. A caller takes it once per packet, and
-// the sender takes it once per frame. The receiver takes it once per response and once more after
-// the callbacks. Frames are encoded without this lock, directly from the caller's memory, under the
-// read lock of encodeMu. That is why a caller that stops waiting must go through publisher.abandon.
+// publisher.mu guards all lanes and streams of a publisher. A caller takes it once per packet, and the sender takes it
+// once per frame. The receiver takes it once per response and once more after the callbacks. Frames are encoded without
+// this lock, directly from the caller's memory, under the read lock of encodeMu. So a caller that stops waiting must
+// call publisher.abandon before it reuses that memory.
 
 // publishLane is the publisher's state for one repository: its packets in order, and the stream
 // that they are sent on.

@@ -143,8 +143,8 @@ func (s *nodeStream) handleRoutes(routes []byte) error {
 	return nil
 }
 
-// startWatchdog returns a timer that cancels the stream if sent packets stay unanswered for silenceLimit. After half
-// that time the client asks another node who the leaders are, because this stream's node may be unable to reach them.
+// startWatchdog returns a timer that cancels the stream if sent packets stay unanswered for the time silenceLimit. After half
+// that time the client asks another node for the current leaders, because this stream's node may be unable to reach the leaders.
 func (s *nodeStream) startWatchdog(cancel context.CancelCauseFunc) *time.Timer {
 	var t *time.Timer
 	t = time.AfterFunc(time.Hour, func() {

@@ -34,8 +34,8 @@ func (p *publisher) updateLeaderMap() {
 	p.wakeSupervisor()
 }
 
-// updateShunned marks the nodes that probes have found distant or not ready, so that they do not
-// forward packets. After a change, it chooses each repository's node again.
+// updateShunned marks the nodes that are distant or not ready, according to the probes. The client avoids sending
+// packets through marked nodes. If a mark has changed, updateShunned chooses each repository's node again.
 func (p *publisher) updateShunned() {
 	changed := false
 	for _, s := range p.streams {

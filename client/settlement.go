@@ -34,8 +34,8 @@ type settlement struct {
 	event      *WorkEvent // reported when the answer arrives; may be nil
 }
 
-// settleCall appends the settlements of a finished handler call to dst. A packet that was interrupted by the
-// worker's stop is given back without counting an attempt. It still counts against the group's limits.
+// settleCall appends the settlements of a finished handler call to dst. If the worker's shutdown interrupted a packet,
+// the packet is given back without counting an attempt. The packet still counts against the group's limits.
 func (w *worker) settleCall(ctx context.Context, dst []settlement, c *handlerCall, err error) []settlement {
 	started := false
 	if w.interrupted(ctx, err) {
@@ -112,9 +112,9 @@ func (s *settlement) failIfNextRefused(refusal *Error) bool {
 	return true
 }
 
-// checkResult makes a packet a dead letter if its result is too large, or its chain of follow-up
-// packets is too long. A retry would fail in the same way. The relay checks the chain too, but its
-// refusal would arrive after the lease's next packet has started.
+// checkResult turns a packet into a dead letter if its result is too large, or its chain of follow-up packets is too
+// long. A retry would fail in the same way. The relay checks the chain too, but too late: its refusal would arrive
+// after the lease's next packet has started.
 func checkResult(d *Delivery) error {
 	if d.next != nil && d.Depth >= wire.MaxDepth {
 		return Dead(fmt.Errorf("a packet of depth %d cannot have next packets: check that the chain does not feed itself", d.Depth))

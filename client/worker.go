@@ -229,8 +229,8 @@ func (w *worker) neverServedError(last error) error {
 	return fmt.Errorf("%w before any node served this worker: %w", context.Cause(w.ctx), last)
 }
 
-// After the last handler has returned, a draining worker gives the relay at least settleTimeout to
-// answer the remaining settlements.
+// After the last handler has returned, a draining worker waits at least for the time settleTimeout, so that the relay
+// can answer the remaining settlements.
 const settleTimeout = 5 * time.Second
 
 // settleTimedOut reports whether both settleTimeout and the drain timeout have passed.

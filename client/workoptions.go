@@ -131,21 +131,21 @@ func (c *workConfig) validate() error {
 // is 8.
 func WithConcurrency(n int) WorkOption { return func(c *workConfig) { c.concurrency = n } }
 
-// WithCredit sets how many packets the worker holds at most, running or waiting for a handler. The
-// default is 4 × concurrency. For [Client.WorkBatch] it is 2 × concurrency × max batch. The default
-// grows while settlements take 40 ms or more, as in a site that is far from the leaders.
+// WithCredit sets how many packets the worker holds at most. This includes running packets, and packets that wait for a
+// handler. The default is 4 × concurrency. For [Client.WorkBatch] it is 2 × concurrency × max batch. The default grows
+// while settlements take 40 ms or more, for example if the worker is far from the leaders.
 //
 // With the default, [Client.Work] may hold more packets of a repository with a backlog: see [WithMaxBatch].
 func WithCredit(packets int) WorkOption { return func(c *workConfig) { c.credit = packets } }
 
-// WithMaxBatch limits how many packets of one repository are delivered under one lease. With
-// [Client.WorkBatch] the default is 32. With [Client.Work] it is credit / concurrency, at most 32,
-// so that one long backlog cannot use up the credit while other handlers are idle.
+// WithMaxBatch limits how many packets of one repository are delivered under one lease. With [Client.WorkBatch] the default is
+// 32. With [Client.Work] it is credit / concurrency, at most 32, so that one long backlog cannot use up the credit while other
+// handlers are idle.
 //
-// Without this option, a repository with a backlog gets larger leases from [Client.Work] while the handlers are fast.
-// Such a lease has as many packets as the handlers process in half a second. The relay adds packets to the lease while
-// earlier packets run. The lease may exceed the group's batch setting, unless that setting was lowered. If [WithCredit]
-// or another option limits the packets that the worker holds, such a lease stays within that limit.
+// Without this option, [Client.Work] enlarges the leases of a repository that has a backlog, as long as the handlers are fast.
+// Such a lease has as many packets as the handlers process in half a second. The relay adds packets to the lease while earlier
+// packets are being handled. The lease may exceed the group's batch setting, unless that setting was lowered. If [WithCredit] or
+// another option limits the packets that the worker holds, such a lease stays within that limit.
 func WithMaxBatch(packets int) WorkOption { return func(c *workConfig) { c.maxBatch = packets } }
 
 // WithLease sets how long a lease lasts without a renewal: 1 s to 12 h. The default is the group's

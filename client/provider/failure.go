@@ -46,8 +46,8 @@ func (f *Failure) RefusesPacket() bool { return f.Cause == Rejected || f.Cause =
 // Send performs the request, and makes sure that a POST reaches the service at most once. It
 // modifies r. The returned Failure does not include the URL, because a URL may contain a password.
 func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
-	// If a reused connection drops, net/http resends a request that has one of these headers and a rewindable body.
-	// Clearing GetBody prevents that, except for an empty body. Then hide the header by writing its name in lower case.
+	// If a reused connection drops, net/http resends a request that has one of these headers and a rewindable body. Clearing GetBody
+	// prevents the resend, unless the body is empty. For an empty body, hide the header by writing its name in lower case.
 	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		if values, ok := r.Header[name]; ok {
 			if r.GetBody = nil; r.ContentLength == 0 {
@@ -76,8 +76,8 @@ func Send(c *http.Client, r *http.Request) (*http.Response, *Failure) {
 // Size limits for reading a failed response, and for quoting its body and its Location header in an error.
 const maxErrorBytes, maxQuotedBytes, maxLocationBytes = 256 << 10, 512, 256
 
-// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425 and 429 are retried. The function argument selects
-// further statuses below 500 to retry. If the function is nil, statuses that indicate a wrong address or wrong credentials are retried.
+// ReadError reads a response whose status is not 2xx. The statuses 402, 408, 425 and 429 are retried. The callback selects further statuses
+// below 500 to retry. If the callback is nil, the further statuses are those that indicate a wrong address or wrong credentials.
 func ReadError(resp *http.Response, retries func(status int) bool) *Failure {
 	from := decompress(resp.Header, resp.Body)
 	defer from.Close()

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// DefaultGrace is the usual time for which failures of unclear origin do not count as a packet's attempts.
+// DefaultGrace is the usual value of Judge.Grace.
 const DefaultGrace = 10 * time.Minute
 
 const (
@@ -23,17 +23,18 @@ const (
 	maxRemembered = 10_000
 )
 
-// Judge decides whether the packet or the service caused a failure. It trusts the response unless other packets contradict it. If
-// all packets fail in the same way, the service is at fault. If one packet fails while others succeed, that packet is at fault.
+// Judge decides whether the packet or the service caused a failure. It trusts the response, but compares it with other packets' outcomes.
+// If all packets fail in the same way, the service is at fault. If one packet fails while others succeed, that packet is at fault.
 //
-// There may be no other packets to compare with, because a repository's later packets wait behind the failed packet. Judge.Grace
-// limits the wait for other packets. The Judge does not resend a successful packet as a test, because that would repeat its effect.
+// There may be no other packets to compare with, because a repository's later packets wait behind the failed packet. Judge.Grace limits the
+// wait for other packets. The Judge does not resend a successful packet as a test, because that would repeat its effect.
 //
 // A Judge is safe for concurrent use. Its fields must not change after its first use.
 type Judge struct {
 	// If HoldGroup is true, the whole group is paused when the service is at fault: see [client.HoldGroup].
 	HoldGroup bool
-	// Grace is how long a packet's failures do not count as attempts, while it is unclear whether the service is at fault.
+	// Grace applies while it is unclear whether the service is at fault. For at most this time, a packet's failures do
+	// not count as attempts.
 	Grace time.Duration
 	// Probe is optional. It reports whether the service answers a test request that does not contain the packet. The
 	// Judge calls it before blaming a packet on weak evidence.
@@ -142,9 +143,9 @@ func (j *Judge) recordFailure(d *client.Delivery, f *Failure) (failedPacket, *st
 	}
 	key, now := packetKey(d), time.Now()
 	p, again := j.failed[key]
-	// If another packet has failed in the same way and then succeeded, the service is unsteady. Other
-	// packets' successes are then weak evidence that this packet is bad: they count at most once, and
-	// not at all after a rate limit or overload.
+	// The service is unsteady if another packet has failed in the same way and then succeeded. The successes of other
+	// packets are then only weak evidence that this packet is bad. Such successes count at most once. They do not count
+	// at all if the failure was a rate limit or an overload.
 	unsteady := j.recoveredAt[f.Cause].After(p.first)
 	if !again || p.cause != f.Cause && (p.cause == Limited || f.Cause == Limited) || unsteady && f.Cause == Limited {
 		p = failedPacket{first: now, last: now}

@@ -1,12 +1,12 @@
-// Package tracing traces a client with OpenTelemetry. A program that does not import it does not compile
-// OpenTelemetry.
+// Package tracing traces a client with OpenTelemetry. It is a separate package, so that only programs that import it
+// depend on OpenTelemetry.
 //
 //	c, err := client.Dial(ctx, addr, tracing.Option(nil))
 //
-// Each published packet gets a span "send", whose context travels in the packet's Traceparent. Each
-// call of a handler gets a span "process GROUP", which is in the handler's context and is a child of
-// that Traceparent. A call with several packets begins a trace of its own, with a link to each
-// packet's trace. docs/operate/tracing.md has the attributes, and the spans that the nodes add.
+// Each published packet gets a span "send", whose context travels in the packet's Traceparent. Each call of a handler
+// gets a span "process GROUP". This span is stored in the handler's context, and its parent is the span in the packet's
+// Traceparent. A call with several packets begins a trace of its own, with a link to each packet's trace.
+// docs/operate/tracing.md has the attributes, and the spans that the nodes add.
 package tracing
 
 import (
