@@ -10,8 +10,8 @@ import (
 const (
 	// cacheSizingInterval is the time between two adjustments of the caches.
 	cacheSizingInterval = 250 * time.Millisecond
-	// A cache grows only if the reads that miss the normal cache total at least minFarReadBytes in one interval, and at least
-	// 1/farReadDivisor of the applied bytes. So occasional lookups and retries read from the disk.
+	// A cache grows only if enough bytes miss the normal cache in one interval: at least minFarReadBytes, and at least 1/farReadDivisor of
+	// the applied bytes. So occasional lookups and retries do not enlarge a cache, and are served from the disk.
 	minFarReadBytes = 64 << 10
 	farReadDivisor  = 32
 )

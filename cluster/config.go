@@ -75,8 +75,8 @@ type Config struct {
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
-	// Tick is the interval between raft ticks. A follower starts an election after ElectionTicks
-	// without a leader, or later if the voters are far apart. A leader sends heartbeats every HeartbeatTicks.
+	// Tick is the interval between raft ticks. ElectionTicks is how many ticks a follower waits for its leader before it starts an
+	// election; it waits longer if the voters are far apart. HeartbeatTicks is the number of ticks between a leader's heartbeats.
 	Tick                          time.Duration
 	ElectionTicks, HeartbeatTicks int
 	// Drivers is the number of goroutines that run the groups' raft cores.

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// maxCatchUpBytes limits the unacknowledged bytes that all groups together have read from the log for lagging replicas. Background
-	// catch-ups wait at this limit, because a new entry may queue behind those bytes on the connection and in the receiver's log writer.
-	// Distant replicas have a separate limit, which is higher by the bytes needed to keep their link busy.
+	// maxCatchUpBytes limits the bytes that were read from the log for lagging replicas and are not yet acknowledged. All groups share the
+	// limit. Background catch-ups wait at this limit, because a new entry may queue behind those bytes on the connection and in the
+	// receiver's log writer. Distant replicas have a separate limit, which also includes the bytes that keep their link busy.
 	maxCatchUpBytes = 4 << 20
 	// maxCatchUpWait ends that wait, so that a replica with a hung disk does not stop the others
 	// from catching up. Each group's own limit still applies.
 	maxCatchUpWait = 100 * time.Millisecond
 )
 
-// fetcher is a goroutine that reads uncached entries, so that raft never waits for the disk. An engine has three: one for rate-limited
-// catch-ups of near replicas, one for those of distant replicas, and one for all other reads.
+// fetcher is a goroutine that reads uncached entries, so that raft never waits for the disk. An engine has three fetchers. Two
+// serve rate-limited catch-ups, one for near replicas and one for distant replicas. The third serves all other reads.
 type fetcher struct {
 	engine *Engine
 	wakeup chan struct{} // capacity 1: a request was queued, or catch-up bytes were acknowledged
@@ -165,9 +165,9 @@ func (f *fetcher) publish(unacked *atomic.Int64, n int64) {
 // unwrittenPoll is how often Entries retries reading an entry that was evicted from the cache but is not yet in the log.
 const unwrittenPoll = 5 * time.Millisecond
 
-// Entries returns entries in [lo, hi) of group g. A transport calls it if it could not keep the entries in memory. The
-// result is limited to maxBytes, but has at least one entry. The entries are shared and must not be modified. They may have
-// been written by a later leader. The call may read the disk, and waits at most Config.HandoverAfter for the log writer.
+// Entries returns entries in [lo, hi) of group g. A transport calls this method if the transport could not keep the entries in memory. The
+// result is limited to maxBytes, but has at least one entry. The entries are shared and must not be modified. They may have been written by
+// a later leader. The call may read the disk, and may wait for the log writer for at most the time Config.HandoverAfter.
 func (e *Engine) Entries(g storage.RaftGroupID, lo, hi, maxBytes uint64) ([]*pb.Entry, error) {
 	gr := e.group(g)
 	if gr == nil || gr.leaderTerm.Load() == 0 {

@@ -63,9 +63,10 @@ func (s *snapshotSender) delegations(req *snapshotRequest) (list []replica.Deleg
 	return list
 }
 
-// mayBeNear reports whether a replica may be a better sender of a snapshot than this leader. It is if only the replica is in the receiver's
-// zone. Otherwise its round trip to the receiver must be within the returned duration, which only the replica can check. That is impossible
-// if the leader's own round trips to the two differ by more than that duration.
+// mayBeNear reports whether a replica may be a better sender of a snapshot than this leader. That is so if the replica
+// is in the receiver's zone and the leader is not. Otherwise the replica's round trip to the receiver must be within
+// the returned duration. Only the replica can measure that round trip. But the leader can rule the replica out if its
+// own round trips to the replica and the receiver differ by more than the duration.
 func (g *raftGroup) mayBeNear(id, receiver storage.ReplicaID) (within time.Duration, ok bool) {
 	e := g.engine
 	if zoneOf := e.cfg.Zone; zoneOf != nil {
@@ -132,7 +133,8 @@ func (s *snapshotSender) setDelegate(req *snapshotRequest, id storage.ReplicaID)
 	req.progress.Sending, req.progress.Delegate = id != 0, id
 }
 
-// delegatedRequest is a snapshot that this node sends on a leader's behalf. Its submitter holds the lock snapshotSender.turn.
+// delegatedRequest is a snapshot that this node sends on a leader's behalf. The goroutine that submits the request
+// holds the lock snapshotSender.turn.
 type delegatedRequest struct {
 	req  *snapshotRequest
 	done chan error // buffered for the one result

@@ -159,8 +159,8 @@ func (s *snapshotSender) next() (req *snapshotRequest, wait time.Duration) {
 	return nil, wait
 }
 
-// start begins an attempt, and blocks until the attempt ends. For a far replica it returns as soon as all data
-// is written, because the link would otherwise be idle during a round trip and the install.
+// start begins an attempt, and blocks until the attempt ends. For a far replica it returns as soon as all data is
+// written, because the link would otherwise be idle for a round trip, and while the receiver installs the snapshot.
 func (s *snapshotSender) start(req *snapshotRequest) {
 	s.unanswered <- struct{}{}
 	next := make(chan struct{}, 1)

@@ -112,8 +112,8 @@ type Transport interface {
 // Links is optionally implemented by a Transport that knows how far the other replicas are. Its
 // methods must not block.
 type Links interface {
-	// Window returns how many more bytes may be unacknowledged than on a local network, so that the link to a replica stays busy.
-	// The result is positive if, and only if, the replica is far, which means that its round trip is long or its link is narrow.
+	// Window returns the extra bytes that may be unacknowledged, beyond the limit for a local network. They keep the link to a replica
+	// busy. The result is positive if, and only if, the replica is far, which means that its round trip is long or its link is narrow.
 	Window(g storage.RaftGroupID, r storage.ReplicaID) int64
 	// RoundTripTo returns the round trip to a replica. ok is false if it is unknown.
 	RoundTripTo(g storage.RaftGroupID, r storage.ReplicaID) (d time.Duration, ok bool)

@@ -126,9 +126,9 @@ func (n *logCensus) differsFrom(before *logCensus) bool {
 
 // plan returns the log truncations that this check should make, and how many bytes of unsettled packets they may copy to the state.
 //
-// While workers are reducing the backlog, little or nothing is copied, because the remaining packets will soon be settled. Once the workers
-// have stopped and at most an eighth of the log is still needed, that part is copied for all groups. The groups share the log's files, so
-// even one small untruncated log would prevent freeing those files.
+// While workers are reducing the backlog, little or nothing is copied, because the remaining packets will soon be settled. After the
+// workers have stopped, the packets that are still needed are copied if they fill at most an eighth of the log. This is done for all
+// groups. The groups share the log's files, so even one small untruncated log would prevent freeing those files.
 func (c *timedCheck) plan(before, now *logCensus) (truncations []truncation, budget *int64) {
 	t := c.truncator
 	budget = t.cheapSpillBudget(false)

@@ -235,8 +235,8 @@ func (t *truncator) holdLimit(g *raftGroup) int64 {
 	return total / groupCount
 }
 
-// snapshotGoesFar reports whether g's newest snapshot goes over a slow link: one with a long round trip, or a congested one to another
-// zone. Congestion within a zone does not count, because it cannot be distinguished from a busy node.
+// snapshotGoesFar reports whether g's newest snapshot is sent over a slow link. A link is slow if its round trip is long, or if it is
+// congested and leads to another zone. Congestion within a zone does not count, because it cannot be distinguished from a busy node.
 func (g *raftGroup) snapshotGoesFar() bool {
 	e, to := g.engine, storage.ReplicaID(g.snapshotTo.Load())
 	if e.links.Window(g.id, to) == 0 {
@@ -359,9 +359,10 @@ func (t *truncator) oversizeTruncations() []truncation {
 	return truncations
 }
 
-// cheapSpillBudget returns how many bytes one round may copy out of mostly settled parts of the log, in order to truncate them. A few
-// unsettled packets can be large, so the budget is at most Config.SpareBytes. Unless the disk is full, it is also small compared with the
-// truncated bytes. While a backlog shrinks, it is 0, because the oldest packets will soon be settled, and copying them delays receipts.
+// cheapSpillBudget returns how many bytes one round may copy out of mostly settled parts of the log, in order to
+// truncate them. A few unsettled packets can be large, so the budget is at most Config.SpareBytes. Unless the disk is
+// full, the budget is also small compared with the truncated bytes. While a backlog shrinks, the budget is 0, because
+// the oldest packets will soon be settled, and copying them delays receipts.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	if t.timed.draining && !diskFull {
 		return new(int64)

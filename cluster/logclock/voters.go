@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// MaxSkew is how far a node's clock may differ from the median of the voters' clocks before the node should stop
-// leading. isClockSkewed in node/internal/member makes that comparison.
+// MaxSkew limits how far a node's clock may differ from the median of the voters' clocks. Beyond this limit, the node
+// should stop leading. isClockSkewed in node/internal/member makes that comparison.
 const MaxSkew = time.Second
 
 // Voters holds the known clocks of the voters at one moment. The zero value means that this node is

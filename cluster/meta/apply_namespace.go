@@ -15,9 +15,9 @@ func (v *View) checkNamespacesAllowed() error {
 	return nil
 }
 
-// apply takes the namespace's number from the counter of group ids, which every feature level stores. A separate counter would be missing
-// in a copy of meta from before FeatureManaged. After a recovery from such a copy, it would restart, and reuse numbers that the partitions
-// already know.
+// apply takes the namespace's number from the counter of group ids, which every feature level stores. A separate
+// counter would be missing in a copy of meta from before FeatureManaged. After a recovery from such a copy, that
+// counter would restart, and reuse numbers that the partitions already know.
 func (c *CreateNamespace) apply(v *View, at ApplyContext) ApplyEffects {
 	if err := v.checkNamespacesAllowed(); err != nil {
 		return refused(v, err)

@@ -46,8 +46,8 @@ func checkAdmission(v *View, n Node) error {
 	return nil
 }
 
-// apply records a node's start. The same start may be reported twice. A different start must have a higher boot
-// counter. Otherwise the node runs on a copy of the data folder, and the start is refused.
+// apply records a node's start. The same start may be reported twice. A different start must have a higher boot counter. If the
+// counter is not higher, the node must be running on a copy of the data folder, and the start is refused.
 func (c *StartNode) apply(v *View, at ApplyContext) ApplyEffects {
 	old, known := v.Node(c.Node.ID)
 	if err := checkStart(old, known, c.Node); err != nil {

@@ -27,7 +27,8 @@ type catalogRecord interface {
 	revisionTable() byte
 }
 
-// A recovery adds revisionGap to the revision. This avoids reusing revisions and ids that were assigned after the recovered copy of meta was made.
+// A recovery adds revisionGap to the revision. Otherwise it could reuse revisions and ids that were assigned after the
+// recovered copy of meta was made.
 const revisionGap = 1 << 32
 
 // Named returns the record with a stored name, or nil.

@@ -36,16 +36,14 @@ type DesiredReplica struct {
 	Leader bool
 }
 
-// ReportRaftGroup is a leader's report of its raft group's configuration. In a joint configuration,
-// Voters has the voters of both halves, and Learners includes the replicas that are becoming
-// learners.
+// ReportRaftGroup is a leader's report of its raft group's configuration. In a joint configuration, Voters has the
+// voters of both halves, and Learners includes the replicas that are becoming learners.
 //
-// A report has two purposes. First, meta retires the replicas that are neither in the map nor in
-// the configuration, so that their nodes may delete them. Second, the leader learns that its
-// version of the map is current: a leader changes its group only after meta has accepted its report
-// for that version in its term. Meta refuses reports for other versions and from older terms. So
-// one leader cannot retire a replica while another leader, with an older map, makes that replica a
-// voter.
+// A report has two purposes. First, meta retires the replicas that are neither in the map nor in the configuration, so
+// that their nodes may delete them. Second, the leader learns that its version of the map is current. A leader changes
+// its group only after meta has accepted the leader's report for that map version and the current term. Meta refuses
+// reports for other map versions, and reports from older terms. So one leader cannot retire a replica while another
+// leader, with an older map, makes that replica a voter.
 //
 // A retry changes nothing.
 type ReportRaftGroup struct {

@@ -1,20 +1,18 @@
-// Package meta implements the meta raft group, which stores the state of the cluster itself: its
-// id and name, the partition count and hash seed, the nodes with their boot counters, the placement
-// map, the epochs of named producers, the namespaces, the consumer groups, keys and limits, the audit, and a log of operations. Start reading
-// at view.go for the data, then apply.go.
+// Package meta implements the meta raft group, which stores the state of the cluster itself. This state includes the
+// cluster's id, name, partition count and hash seed, the nodes with their boot counters, and the placement map. It also
+// includes the epochs of named producers, the namespaces, the consumer groups, keys and limits, the audit, and a log of
+// operations. Start reading at view.go for the data, then apply.go.
 //
-// [Apply] is the deterministic core. It takes a view and a command, and returns the next view, the
-// records to store and a result. [Store] is its shell: a cluster.StateMachine over storage.State.
-// [Calls] proposes commands, or forwards them to the node that leads meta, and waits for their
-// results.
+// [Apply] is the deterministic core. It takes a view and a command, and returns the next view, the records to store and
+// a result. [Store] does the IO for Apply: it is a cluster.StateMachine over storage.State. [Calls] proposes commands,
+// or forwards them to the node that leads meta, and waits for their results.
 //
 // # The placement map
 //
-// The placement map is the desired state: the node of each replica, and whether the replica should
-// vote. The actual state of a raft group is its own configuration. Each group's leader compares the
-// two and changes the configuration step by step (package mover). Only the leader of meta computes
-// new maps (package placement), and each new map is conditional on the generation that it was
-// computed from.
+// The placement map is the desired state: the node of each replica, and whether the replica should vote. The actual
+// state of a raft group is its own configuration. Each group's leader compares the two and changes the configuration
+// step by step (package mover). Only the leader of meta computes new maps (package placement). Each map has a
+// generation number. A new map is accepted only if the map from which it was computed is still current.
 //
 // A replica passes through these states. Every arrow is a command:
 //
@@ -23,33 +21,31 @@
 //	        wanted, leaving -ReplaceReplica-> broken -ReplicaGone-> erased -ReportRaftGroup-> (none)
 //	                                          broken -ReportRaftGroup-> retired
 //
-// Wanted and leaving replicas run. A group may still need a leaving replica for its majority, so
-// that replica is deleted only after the group's leader has reported a configuration without it. A
-// quarantined replica becomes broken at once: it never votes again, and its node starts a
-// successor. A removed node cannot confirm a deletion, so its deletions count as done. Replica ids
-// are never reused.
+// A replica keeps running while it is wanted or leaving. A group may still need a leaving replica for its majority, so
+// that replica is deleted only after the group's leader has reported a configuration without it. A quarantined replica
+// becomes broken at once: it never votes again, and its node starts a successor. A removed node cannot confirm a
+// deletion, so its deletions count as done. Replica ids are never reused.
 //
-// A retired replica must never become a voter again. Without a guard, a leader with an older map
-// could promote the replica while another leader reports that the replica has left the
-// configuration. So a leader changes its group only after meta has accepted its report for the
-// current map version in its term, and meta refuses reports for any other version and from lower
-// terms than it has seen. The leader that reports that a replica has left therefore has all changes
-// of earlier leaders in its configuration, and every later leader first learns that the replica is
-// unwanted.
+// A retired replica must never become a voter again. Without a guard, a leader with an older map could promote the
+// replica while another leader reports that the replica has left the configuration. Two rules prevent this. First, a
+// leader changes its group only after meta has accepted its report for the current map version and the leader's term.
+// Second, meta refuses a report for any other map version, and a report whose term is lower than a term that meta has
+// seen. So when a leader reports that a replica has left, its configuration includes all changes of earlier leaders.
+// And every later leader learns that the replica is unwanted before it changes anything.
 //
 // # Namespaces
 //
-// Groups and producers are known by their stored names (package namespace). A namespace takes its
-// number from the counter of group ids, so a number is never reused, not even after a recovery.
-// Deleting a namespace deletes its groups, schedules and keys in the same command. Its producers may be
-// many, so the leader deletes them afterwards with DropProducers. All commands for namespaces are
-// refused below FeatureManaged.
+// Groups and producers are known by their stored names (package namespace). A namespace takes its number from the
+// counter of group ids, so a number is never reused, not even after a recovery. Deleting a namespace deletes its
+// groups, schedules and keys in the same command. A namespace may have many producers, so the leader deletes them
+// afterwards with DropProducers. All commands for namespaces are refused while the feature level is below
+// FeatureManaged.
 //
 // # Records in the state
 //
-// Every key begins with ff ff, which is never a partition number, followed by the table. Integers
-// are big endian. Strings and bytes have a length prefix (u8 for names, u32 for settings and
-// texts), and lists of replicas have a count u16. Every value begins with a version, which is 1.
+// Every key begins with ff ff, which is never a partition number, followed by the table's number. Integers are big
+// endian. Strings and bytes have a length prefix (u8 for names, u32 for settings and texts), and lists of replicas have
+// a count u16. Every value begins with a version, which is 1.
 //
 //	table  key after it      value after the version
 //	    1                    applied index u64
@@ -87,14 +83,13 @@
 //	   20  namespace u32     the number of its producers u32; from FeatureKeys, and
 //	                         not for the default namespace; absent: not counted yet
 //
-// A node description is: name, boot u64, life u64; the gRPC, HTTP, peer and
-// gossip addresses, zone, and program version, each as a name; the lowest and
-// the highest feature level that it supports, u32 each.
+// A node description is: name, boot u64, life u64; the gRPC, HTTP, peer and gossip addresses, zone, and program
+// version, each as a name; the lowest and the highest feature level that it supports, u32 each.
 //
 // # Commands
 //
-// An entry is an envelope, whose kind identifies the command, followed by the
-// command's body. Every body begins with a version, which is 1.
+// An entry is an envelope, whose kind identifies the command, followed by the command's body. Every body begins with a
+// version, which is 1.
 //
 //	kind  command         body after the version
 //	   1  init            cluster id 16, name, partitions u16, hash seed u64,
@@ -126,7 +121,7 @@
 //	  22  note use        count u16, each: name, id u64, time i64
 //	  23  append audit    node id 16, batch u64, count u8, each: queue, data
 //
-// An unknown kind or version stops the replica; the entry is never skipped. The settings of a
-// consumer group or namespace are opaque here: package actors/repository defines their encoding. A [Result] is
-// encoded only to answer a forwarded command (result.go), and is never stored.
+// An unknown kind or version stops the replica; the entry is never skipped. The settings of a consumer group or
+// namespace are opaque here: package actors/repository defines their encoding. A [Result] is encoded only to answer a
+// forwarded command (result.go), and is never stored.
 package meta

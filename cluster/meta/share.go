@@ -19,9 +19,9 @@ const (
 	MaxScheduleShareBytes = 1 << 20
 )
 
-// hasShare reports whether a namespace is restricted to a part of the tables that all namespaces share. A namespace
-// is restricted if it has limits or if keys are required. The default namespace is never restricted. Older builds
-// reach the same result, because the result depends only on access records, which do not exist below FeatureKeys.
+// hasShare reports whether a namespace may use only a limited share of the tables that are common to all namespaces. A namespace
+// is restricted if it has limits or if keys are required. The default namespace is never restricted. Older builds reach the same
+// result, because the result depends only on access records, which do not exist below FeatureKeys.
 func (v *View) hasShare(id namespace.ID) bool {
 	return id != namespace.Default && (v.Access.Named(RequireKeysAccessName) != nil || v.Access.Named(id.Qualify(LimitsAccessName)) != nil)
 }

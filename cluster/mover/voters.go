@@ -47,8 +47,8 @@ func (g *groupPlanner) planVoterChange() (Step, bool) {
 	return g.voterChangeStep(target), true
 }
 
-// withSelf adds this replica to the voters. If the group must survive the loss of a zone, this replica replaces another voter. With four
-// voters in three zones, one zone would have two, and its loss would leave no majority.
+// withSelf adds this replica to the voters. If the group must survive the loss of a zone, this replica replaces another voter.
+// Otherwise three zones could have four voters, and the loss of the zone with two voters would leave no majority.
 func (g *groupPlanner) withSelf(voters []storage.ReplicaID) []storage.ReplicaID {
 	if spread, ok := g.spreadVoters(slices.Insert(slices.Clone(voters), 0, g.in.Self), len(voters)); ok {
 		return spread

@@ -38,7 +38,8 @@ func TestLeadershipGoesToTheBestZone(t *testing.T) {
 		"b is catching up":       {func(in *Input) { in.Avoid, in.Progress[1].CatchingUp = a, true }, "none 0", "transfer 3"},
 		"no settings, no wait":   {func(in *Input) { in.Unsteady, in.View.Access.List = a, nil }, "transfer 2", "transfer 2"},
 		"no settings, a is lost": {func(in *Input) { in.Avoid, in.View.Access.List = a, nil }, "none 0", "transfer 3"},
-		// Plan must not transfer to zone "a", because a node with an older build would follow the map and transfer the leadership back.
+		// Plan must not transfer the leadership to zone "a", because a node with an older build would follow the map
+		// and transfer the leadership back.
 		"an older build's map": {func(in *Input) { in.View.Replicas[0].Leader, in.View.Replicas[1].Leader = true, false }, "none 0", "transfer 2"},
 	} {
 		for want, step := range map[*string]func(*Mover, Input) Step{&c.plan: (*Mover).Plan, &c.leave: (*Mover).Leave} {

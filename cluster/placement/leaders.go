@@ -7,9 +7,10 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 )
 
-// assignLeaders chooses the preferred leader of each group. If a single leader is requested and one node can lead every group, that node leads
-// them all. Otherwise the leaderships are spread, so that the candidates' numbers of leaderships differ by at most one where possible. Current
-// leaders are kept where possible. A moving group counts towards the balance, but its leader changes only if a candidate is in a better zone.
+// assignLeaders chooses the preferred leader of each group. If a single leader is requested and one node can lead every
+// group, that node leads them all. Otherwise the leaderships are spread, as evenly as possible: ideally, no candidate
+// leads two more groups than another. Current leaders are kept where possible. A moving group counts towards the
+// balance, but its leader changes only if a candidate is in a better zone.
 func (p *planner) assignLeaders(targets []groupTarget) {
 	b := leaderBalancer{leaderCount: map[*memberNode]int{}}
 	for i := range targets {
@@ -72,7 +73,8 @@ func (l *groupLeadership) writeToTarget() {
 type leaderBalancer struct {
 	groups      []groupLeadership
 	leaderCount map[*memberNode]int
-	// shiftable lists, for each node, the groups that either this node or another node could lead. Each list is sorted by group.
+	// shiftable lists, for each node, the groups that the node could lead and that have another candidate too. Each
+	// list is sorted by group.
 	shiftable map[*memberNode][]*groupLeadership
 }
 

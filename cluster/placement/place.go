@@ -170,8 +170,8 @@ func (p *planner) assignRoles(current []meta.Replica, picks []*memberNode, want 
 		return slices.ContainsFunc(current, func(r meta.Replica) bool { return r.Node == n.ID && r.Role == meta.Voter })
 	}
 	slices.SortFunc(picks, byAge)
-	// Prefer to keep a sole voter, because replacing it requires its own vote. When several voters are reduced to one,
-	// prefer a voter that is healthy now.
+	// Prefer to keep a sole voter, because it cannot be replaced without its own vote. When several voters are reduced
+	// to one, prefer a voter that is healthy now.
 	keeps := func(n *memberNode) bool { return votes(n) && n.State == meta.NodeActive }
 	several := currentVoters(current) > 1
 	voters := choose(picks, want, func(a, b *memberNode) int {

@@ -19,8 +19,8 @@ type memberNode struct {
 	lost, unfitToLead bool
 	// score is the node's rendezvous score for the partition that is being placed.
 	score uint64
-	// replicaCount is the number of partition replicas assigned to the node so far. firstCount counts only the
-	// replicas that were the first of their partition in this zone.
+	// replicaCount is the number of partition replicas assigned to the node so far. firstCount includes such a replica
+	// only if its partition had no replica in the node's zone before.
 	replicaCount, firstCount int
 }
 

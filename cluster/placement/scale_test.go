@@ -36,7 +36,8 @@ func largeCluster(t *testing.T, nodes, partitions int) *testCluster {
 	return w
 }
 
-// settling measures the work needed to reach the target placement. In each round, one new map is applied and its groups report.
+// A settling records the work needed to reach the target placement. In each round, one new map is applied and the
+// changed groups report to meta.
 type settling struct {
 	rounds, leaders, replicas int
 	// rescued is the round after which no partition has a replica on a lost node.

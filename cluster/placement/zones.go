@@ -40,8 +40,8 @@ func choose(nodes []*memberNode, n int, compare func(a, b *memberNode) int) (cho
 	return chosen
 }
 
-// byZoneShare sorts a node first if fewer nodes have been chosen from its zone. The zones' preference matters only between
-// zones from which no node has been chosen. So a change of preference moves no replica if every zone already has a replica.
+// byZoneShare compares two nodes. It prefers the node whose zone has fewer chosen nodes. The zones' preference matters only between zones
+// from which no node has been chosen. So a change of preference moves no replica if every zone already has a replica.
 func byZoneShare(a, b *memberNode) int {
 	if a.zone.chosen+b.zone.chosen == 0 {
 		return cmp.Compare(a.zone.preference, b.zone.preference)
@@ -49,8 +49,9 @@ func byZoneShare(a, b *memberNode) int {
 	return cmp.Compare(a.zone.chosen, b.zone.chosen)
 }
 
-// leadingOverload spreads the likely leaders evenly over a preferred zone's nodes. A partition's first replica in such a zone may have to
-// lead. The result is by how many of these node n would exceed an even share if it got one more. ok is false for other replicas.
+// leadingOverload spreads the likely leaders evenly over a preferred zone's nodes. A likely leader is a partition's
+// first replica in such a zone. Suppose that node n got one more likely leader. The result is how many the node would
+// then have beyond an even share. ok is false if the next replica on n would not be a likely leader.
 func (p *planner) leadingOverload(n *memberNode) (overload int, ok bool) {
 	if n.zone.chosen > 0 || n.zone.preference == len(p.settings.Preferred) {
 		return 0, false

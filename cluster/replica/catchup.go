@@ -14,7 +14,8 @@ const (
 	// nearEntries is how far a replica may be behind the cache without being paced. Under full load
 	// a healthy follower falls that far behind in one slow fsync.
 	nearEntries = 16
-	// nearEntriesIfFar is the lag allowed for a distant replica before pacing starts. A long round trip keeps many small entries in flight.
+	// nearEntriesIfFar is how many entries a distant replica may lag before its catch-up is rate-limited. Such a
+	// replica always lags, because many small entries are in flight during a long round trip.
 	nearEntriesIfFar = 256
 	// unpacedMessages is how many full append messages may be unacknowledged in a catch-up at full speed. A rate-limited catch-up waits for
 	// each acknowledgement. For a distant replica, Config.Window raises both limits.

@@ -67,8 +67,8 @@ type Config struct {
 	// MaxInflightMessages limits the unacknowledged append messages to one peer. Their size is limited to
 	// inflightFullMessages × MaxMessageBytes.
 	MaxInflightMessages int
-	// Window returns how many more bytes may be unacknowledged during a replica's catch-up than on a local network. The
-	// result is positive for a far replica, and 0 for any other replica. If Window is nil, no replica is far.
+	// Window returns the extra bytes that may be unacknowledged during a replica's catch-up, beyond the limit for a local
+	// network. The result is positive for a far replica, and 0 for any other replica. If Window is nil, no replica is far.
 	Window func(storage.ReplicaID) int64
 	// DelayCommits delays an append that carries only a new commit index until the next tick, and
 	// drops it if entries are sent to the same peer first. Use it if nothing waits for followers to
@@ -92,8 +92,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// inflightFullMessages limits one peer's unacknowledged bytes, in units of MaxMessageBytes. The limit on the
-// number of messages is higher, because hundreds of small entries are written in one long round trip.
+// inflightFullMessages limits one peer's unacknowledged bytes, in units of MaxMessageBytes. MaxInflightMessages, which
+// limits the number of messages, is higher, because hundreds of small entries are written in one long round trip.
 const inflightFullMessages = 64
 
 // Validate returns all errors in c, joined.

@@ -10,14 +10,14 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// Raft's election timeout is fixed when a replica starts, and suits a local network. If voters are far
-// apart, the replica extends it by passing only some of its ticks to raft:
+// Raft's election timeout is fixed when a replica starts, and suits a local network. If voters are far apart, the
+// replica extends the timeout by passing only some of its ticks to raft:
 //
-//   - A follower passes none. When its leader has been silent for the extended timeout, it campaigns in
-//     turns with the other voters, as after ReportExit. Raft's random timeouts would often split the
-//     vote, because they differ by little more than a round trip.
-//   - A leader or candidate passes ElectionTicks in each extended timeout. That slows the quorum check,
-//     the limit of a transfer and the next campaign. A leader still sends heartbeats every HeartbeatTicks.
+//   - A follower passes no ticks. When its leader has been silent for the extended timeout, the follower takes turns
+//     with the other voters to campaign, as after ReportExit. Without turns, raft's random timeouts would often split
+//     the vote, because they differ by little more than a round trip.
+//   - A leader or candidate passes ElectionTicks ticks in each extended timeout. This delays the quorum check, the
+//     timeout of a leadership transfer, and the next campaign. A leader still sends heartbeats every HeartbeatTicks.
 
 // SetRoundTrip sets the round-trip time to the farthest other voter. The second argument is the interval between two ticks.
 func (r *Replica) SetRoundTrip(roundTrip, tick time.Duration) {
@@ -60,8 +60,8 @@ func (r *Replica) keepHeartbeatPace() {
 	}
 }
 
-// joinElection treats the leader as lost up to two round trips early if another voter is already campaigning. The voters' timeouts expire
-// at different times, and a voter that still trusts the leader would refuse its vote.
+// joinElection lets this replica give up on its leader up to two round trips early, if another voter is already
+// campaigning. Otherwise this replica would refuse its vote, because the voters' timeouts expire at different times.
 func (r *Replica) joinElection(m *pb.Message) {
 	if m.GetType() != pb.MsgPreVote || r.extraTicks == 0 || r.ticks-r.leaderHeardAt < r.electionTicks()-r.extraTicks/2 {
 		return
@@ -71,10 +71,10 @@ func (r *Replica) joinElection(m *pb.Message) {
 	}
 }
 
-// giveWay keeps far voters from splitting the vote, and reports whether m must be dropped. The voters' turns overlap if
-// they noticed the leader's loss at different times. A voter therefore pauses its turns when it receives a pre-vote request
-// that it could grant. If two voters request pre-votes at once, the voter with the higher id abandons its campaign. Voters
-// never yield to a former leader that fell silent, because that leader may be unable to receive their answers.
+// giveWay keeps far voters from splitting the vote, and reports whether m must be dropped. Voters take turns to campaign, but the
+// turns overlap if the voters noticed the leader's loss at different times. A voter therefore pauses its turns when it receives a
+// pre-vote request that it could grant. If two voters request pre-votes at once, the voter with the higher id abandons its
+// campaign. Voters never yield to a former leader that fell silent, because that leader may be unable to receive their answers.
 func (r *Replica) giveWay(m *pb.Message) bool {
 	h := r.fastElection
 	if h == nil || r.extraTicks == 0 {

@@ -68,7 +68,7 @@ func (r *Replica) tickFastElection() {
 		s = r.rn.BasicStatus()
 	}
 	if s.GetTerm() != h.term {
-		// Pause, because a far candidate needs a round trip and two fsyncs to win, and a new campaign would interrupt it.
+		// Pause, because a far candidate needs a round trip and two fsyncs to win, and a new campaign would interrupt that candidate.
 		h.term, h.pausedUntil = s.GetTerm(), r.ticks+2*r.extraTicks
 	}
 	switch {

@@ -55,8 +55,8 @@ type Replica struct {
 	// ticks counts all ticks. lastHeard holds the tick of each peer's last message.
 	ticks     uint64
 	lastHeard map[uint64]uint64
-	// extraTicks extends the election timeout for distant voters. Raft then ticks more slowly than the replica, and tickCredit carries the
-	// remainder. leaderHeardAt is the tick of a leader's last message.
+	// extraTicks extends the election timeout for distant voters. Raft then ticks more slowly than the replica, and
+	// tickCredit accumulates the fractions of a raft tick. leaderHeardAt is the tick of a leader's last message.
 	extraTicks, tickCredit, leaderHeardAt uint64
 	// durableState is the highest index up to which the state is known to be durable.
 	// leaderTruncateBound is how far the leader allows its followers to truncate.

@@ -24,8 +24,8 @@ import (
 // the copy was made.
 const termJump = 1 << 20
 
-// maybeJumpTerm raises the term of a restarted replica before it takes part in an election, unless
-// it has heard from a leader. m is the message being stepped, or nil on a tick.
+// maybeJumpTerm raises the term of a restarted replica before the replica takes part in an election. It does nothing if
+// the replica has heard from a leader. m is the message being stepped, or nil on a tick.
 //
 // Only a sole voter raises its term after a timeout. Any other replica may have a healthy leader that is only far away
 // or unreachable, and a higher term would force that leader to step down.

@@ -25,8 +25,8 @@ const (
 
 var errOverwritten = errors.New("the entries were overwritten")
 
-// startAppends starts appendLoop for the lifetime of a raft connection. The returned function stops the loop
-// without waiting, because a handshake that hangs on a broken link would delay the next raft connection.
+// startAppends starts appendLoop for the lifetime of a raft connection. The returned function stops the loop and does
+// not wait for it to end. Otherwise a handshake that hangs on a broken link would delay the next raft connection.
 func (p *peer) startAppends() (stop func()) {
 	ctx, stop := context.WithCancel(p.ctx)
 	p.t.running.Go(func() { p.appendLoop(ctx) })
@@ -49,7 +49,7 @@ func (p *peer) appendLoop(ctx context.Context) {
 }
 
 // dialAppends tries to open an append connection until ctx ends. After a failed attempt, the appends fall back to the raft
-// connection. Without this fallback only heartbeats would arrive, so a leader that cannot commit would never be replaced.
+// connection. Without this fallback only heartbeats would arrive, so the leader could neither commit nor be replaced.
 func (p *peer) dialAppends(ctx context.Context) (net.Conn, error) {
 	defer p.farness.undialable.Store(false)
 	for pause := (cadence.Backoff{Min: p.t.cfg.BackoffMin, Max: p.t.cfg.BackoffMax}); ; {

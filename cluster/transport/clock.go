@@ -14,8 +14,8 @@ const clockSamples = 8
 const clockJump = 50 * time.Millisecond
 
 const (
-	// distanceSamples is how many round-trip times are kept. The shortest of them counts as the peer's distance. They cover about a minute,
-	// because over a shorter time a busy CPU could delay them all, and make a near peer seem far.
+	// distanceSamples is how many round-trip times are kept. The shortest of them counts as the peer's distance. The samples
+	// cover about a minute. Over a shorter time, a busy CPU could delay all samples, and make a near peer seem far.
 	distanceSamples = 128
 	// The distance rises at once if each of the last clockSamples pongs was delayed by more than busyDelay. A smaller delay may be due to a busy CPU.
 	busyDelay = 50 * time.Millisecond

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxRelays limits how many nodes are tried in one search for a detour. The nodes are chosen at random, because in
-	// a large cluster the nearest nodes are all in this node's zone and share its broken link.
+	// maxRelays limits how many nodes are tried in one search for a detour. The nodes are chosen at random. Choosing
+	// the nearest nodes would fail in a large cluster: they are all in this node's zone, and share its broken link.
 	maxRelays = 4
 	// directProbes is how often the direct link is tested within Config.DetourHold.
 	directProbes = 10
@@ -86,8 +86,8 @@ func (t *Transport) relaysFor(n identity.NodeID) []identity.NodeID {
 	return nodes
 }
 
-// hasSteadyLink reports whether the link to the peer may be part of a detour. A new connection does not qualify,
-// because nodes that have not yet reconnected to a restarted peer would take a needless detour.
+// hasSteadyLink reports whether the link to the peer may be part of a detour. A new connection does not qualify.
+// Otherwise, after the peer has restarted, nodes that have not yet reconnected to it would take a needless detour.
 func (p *peer) hasSteadyLink() bool {
 	t, now := p.t, p.t.now()
 	p.mu.Lock()
@@ -107,8 +107,8 @@ func (p *peer) closeOnceLinkWorks(conn net.Conn) (stop func()) {
 	return stop
 }
 
-// awaitDirectLink returns true once the direct link has passed every test for Config.DetourHold. If the detour
-// falls silent, passing the latest test is enough. It returns false when ctx ends.
+// awaitDirectLink returns true once the direct link has passed every test during the time Config.DetourHold. If the
+// detour falls silent, passing the latest test is enough. It returns false when ctx ends.
 func (p *peer) awaitDirectLink(ctx context.Context) bool {
 	t := p.t
 	for passed := 0; passed < directProbes; {

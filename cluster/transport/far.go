@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// A peer is treated as far away if its link is narrow (has little bandwidth). That is the case if any of these takes narrowDelay: writing
-	// narrowBytes, receiving a pong after narrowBytes were written, or sending the queued appends.
+	// A peer is treated as far away if its link is narrow (has little bandwidth). The link is narrow if one of these
+	// operations takes at least the time narrowDelay: a write of narrowBytes bytes, the wait for a pong after that many
+	// bytes were written, or sending the queued appends.
 	narrowDelay = 250 * time.Millisecond
 	narrowBytes = 128 << 10
 	// farMemory is how long a peer is still treated as far away after the last sign of low bandwidth.
@@ -60,8 +61,8 @@ func (p *peer) observePong(took time.Duration) {
 	p.routeAppends()
 }
 
-// observeBreak treats the peer as far away if the raft connection timed out after large writes. The pings may have waited behind appends,
-// and a far peer gets a separate connection for those.
+// observeBreak treats the peer as far away if the raft connection timed out after large writes. The pings may have
+// waited behind appends, and a far peer gets a separate connection for its appends.
 func (p *peer) observeBreak(err error) {
 	if p.farness.sincePong.Swap(0) >= narrowBytes && errors.Is(err, os.ErrDeadlineExceeded) {
 		p.markFar()
@@ -81,9 +82,9 @@ func (t *Transport) RoundTripTo(g storage.RaftGroupID, r storage.ReplicaID) (d t
 	return 0, false
 }
 
-// Window returns how many more bytes may be unacknowledged than on a local network, so that the link to a replica's
-// node stays busy. The result is 0 unless that node is far. No estimate of the bandwidth is needed, because TCP adapts
-// to the link and the window shrinks when the far queue grows. Window does not block.
+// Window returns the extra bytes that may be unacknowledged, beyond the limit for a local network. They keep the link
+// to a replica's node busy. The result is 0 unless that node is far. No estimate of the bandwidth is needed, because
+// TCP adapts to the link, and because the window shrinks when the far queue grows. Window does not block.
 func (t *Transport) Window(g storage.RaftGroupID, r storage.ReplicaID) int64 {
 	p := t.peerOf(g, r)
 	switch {

@@ -15,8 +15,8 @@ const (
 	farQueueBytes = 8 << 20
 	// runOverhead is the approximate size of an appendRun in memory, excluding its payloads.
 	runOverhead = 256
-	// repeatAfter is the minimum time before the same append is written again. Raft repeats a probe for every
-	// heartbeat response, which happens several times in one long round trip.
+	// repeatAfter is the minimum time before the same append is written again. While raft searches for the end of a replica's
+	// log, it repeats its append after every heartbeat response. That happens several times in one long round trip.
 	repeatAfter = time.Second
 )
 

@@ -123,8 +123,8 @@ func (o *outbox) enqueueAppend(it queuedMessage) (wake chan struct{}, ok bool) {
 	return o.farWakeup, true
 }
 
-// setFar switches appends to or from the separate queue for a distant peer. Queued appends move into that queue, but not back: switching
-// back has no effect until it is empty.
+// setFar switches appends to or from the separate queue for a distant peer. Appends that are already queued move into
+// the separate queue. They never move back, so setFar(false) has no effect until that queue is empty.
 func (o *outbox) setFar(far bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -189,8 +189,9 @@ func (o *outbox) take(items []queuedMessage, limit int) (taken []queuedMessage, 
 	return items, o.control.len()+o.appends.len() > 0
 }
 
-// setDown records whether the peer is unreachable. If so, it removes and returns the queued appends and vote requests. An old vote
-// request must not be sent later, because a restarted replica would then raise its term and depose the leader that was elected meanwhile.
+// setDown records whether the peer is unreachable. If the peer is unreachable, setDown removes and returns the queued
+// appends and vote requests. An old vote request must not be sent later, because a restarted replica would then raise
+// its term and depose the leader that was elected meanwhile.
 func (o *outbox) setDown(down bool) (dropped []queuedMessage) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -123,7 +123,8 @@ type snapshotReader struct {
 	complete bool // the whole body arrived and was verified
 	// follows is true if this snapshot is not the first snapshot on its connection.
 	follows bool
-	// uncounted is true if the metrics must ignore this transfer, because it may be only a request to send a snapshot, or the connection's end.
+	// uncounted is true if the metrics must ignore this transfer. That applies to a delegation, which only asks this node to send a
+	// snapshot. It also applies before the next header of a series arrives, because the sender may close the connection instead.
 	uncounted bool
 }
 

@@ -77,8 +77,8 @@ func (w *snapshotWriter) succeeds() bool {
 	return w.accepted
 }
 
-// awaitHeader blocks until the sender begins its next snapshot on this connection. A node receives one snapshot at a time, so call it
-// before claiming that turn. Otherwise an idle connection would block other senders.
+// awaitHeader blocks until the sender begins its next snapshot on this connection. A node receives only one snapshot at a time.
+// Call awaitHeader before reserving the node for the next snapshot. Otherwise an idle connection would block other senders.
 func (r *snapshotReader) awaitHeader() error {
 	for {
 		head, err := r.r.Peek(headerSize)
