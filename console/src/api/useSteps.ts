@@ -16,8 +16,8 @@ export interface Steps<T> {
 export type Step<T> = (value: T, cursor: string, signal: AbortSignal) => Promise<[T, string]>;
 
 /**
- * Runs a long count or search step by step while the tab is visible. It restarts when one of the inputs changes. It
- * pauses when `enough` returns true. That function gets the current value, and the value at the last start or resume.
+ * Performs a long operation (counting or searching) in steps while the tab is visible. It restarts when one of the inputs
+ * changes. It pauses when `enough` returns true. `enough` gets the current value, and the value at the last start or resume.
  */
 export function useSteps<T>(initial: T, step: Step<T>, inputs: unknown[], enough?: (value: T, atStart: T) => boolean): Steps<T> {
   const [, setRenders] = useState(0);

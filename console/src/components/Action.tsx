@@ -56,7 +56,7 @@ interface DialogProps<T> {
   /** The equivalent command line. */
   command: Command | Command[];
   run: () => Promise<T>;
-  /** Returns the outcome to show. If that is a string, the dialog closes and a toast appears. An element is shown in the dialog. */
+  /** Returns the outcome to show. For a string, the dialog closes and a toast appears. For an element, the dialog shows the element. */
   done: (answer: T) => string | VNode;
   /** The explanation of the action, and the form's fields. */
   children?: ComponentChildren;
