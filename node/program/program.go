@@ -1,6 +1,5 @@
-// Package program is the entry point of the waystation program. It exists because Go lets only
-// packages below node import node/internal, while the module's root and the system tests run the
-// program too. It is not offered to other modules, and may change.
+// Package program is the entry point of the waystation program. The module's root and the system tests need it, because Go does not
+// let them import node/internal. It is not meant for other modules, and may change.
 package program
 
 import (

@@ -145,7 +145,8 @@ func installGit(ctx context.Context, cmd *command.Invocation, repo *gitsend.Repo
 }
 
 // switchOutbox prepares a change of --outbox. An existing outbox keeps its destination, because other senders may use it. A new
-// outbox inherits the old outbox's destination. The old outbox must be empty, because new packets could overtake the waiting packets.
+// outbox inherits the old outbox's destination. The old outbox must be empty, or packets in the new outbox could overtake the
+// packets that still wait in the old outbox.
 func switchOutbox(cmd *command.Invocation, from, to string) error {
 	if _, err := outbox.Open(to); err == nil {
 		if _, err := outboxOfSender(cmd, to); err != nil {

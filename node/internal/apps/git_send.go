@@ -37,7 +37,7 @@ func openGitSender(ctx context.Context, cmd *command.Invocation, dir string) (*g
 	cmd.Err = &withoutRepeats{to: cmd.Err} // otherwise the outbox would repeat the same warning for every packet
 	s := &gitSender{repo: repo, settings: settings, outbox: repo.OutboxDir(&settings), progress: command.NewProgress(cmd.Err, cmd.Name())}
 	store := func(p client.Packet) error {
-		// After a killed hook, the packet may be stored again days later. Nodes have forgotten its id by then, but still know its producer name.
+		// If a hook is killed, this packet may be stored again days later. Nodes have then forgotten its id, but still know its producer name.
 		err := storeInOutbox(cmd, s.outbox, outbox.Packet{Packet: p, IfTooLarge: gitsend.TooLarge(), Producer: p.PacketID})
 		if errors.Is(err, outbox.ErrNoOutbox) {
 			return fmt.Errorf("the outbox %s is gone: run `waystation git install` again", s.outbox)
@@ -119,7 +119,7 @@ func runGitBackfill(ctx context.Context, cmd *command.Invocation) error {
 	})
 }
 
-// sendFromGit lets the callback fill the outbox, and waits until the packets are sent. The subject names the packets in messages.
+// sendFromGit lets the callback fill the outbox, and waits until the packets are sent. Messages call the packets by the given subject.
 func sendFromGit(ctx context.Context, cmd *command.Invocation, subject string, defaultTimeout time.Duration, store func(ctx context.Context, s *gitSender, makeRoom func() error) error) error {
 	dir := gitDirFlag(cmd)
 	timeout := cmd.Duration("timeout", defaultTimeout, "give up when the outbox is not emptied within `DURATION`; 0 waits without a limit")

@@ -120,7 +120,7 @@ func printUnsent(w io.Writer, g gitSource) {
 	})
 }
 
-// registerAtOutbox records the repository in an outbox outside the default folder, so that `outbox` can show the repository's status.
+// registerAtOutbox records the repository in its outbox, so that `outbox` can show the repository's status. It skips the default outbox.
 func registerAtOutbox(repo *gitsend.Repository, s *gitsend.Settings) error {
 	if s.Outbox == "" {
 		return nil
@@ -143,7 +143,7 @@ func gitDirsOf(o *outbox.Outbox) []string {
 	return slices.DeleteFunc(dirs, func(dir string) bool { return !gitsend.IsInstalled(dir) })
 }
 
-// becomeOwnerOfGitOutbox switches from root to the outbox's owner, because the hooks could not read files that root creates.
+// becomeOwnerOfGitOutbox switches from root to the outbox's owner, because files created by root would be unreadable for the hooks.
 func becomeOwnerOfGitOutbox(cmd *command.Invocation, dir string) error {
 	if !cmd.OfProcess || os.Geteuid() != 0 {
 		return nil

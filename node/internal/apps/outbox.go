@@ -1,5 +1,5 @@
-// Package apps has the commands `outbox`, `git` and `agent`, which send through an outbox. Like the programs in the
-// packages below it, they reach a node only through the public API.
+// Package apps has the commands `outbox`, `git` and `agent`, which send through an outbox. These commands, like those in the
+// subpackages, reach a node only through the public API.
 package apps
 
 import (
@@ -49,7 +49,7 @@ func outboxDirs(cmd *command.Invocation) []string {
 	return outbox.Known()
 }
 
-// openNamedOutbox opens an outbox that the user has named. If it is the command's only outbox (alone), a root process may become its owner.
+// openNamedOutbox opens an outbox that the user has named. If the command has no other outbox, root may switch to the outbox's owner.
 func openNamedOutbox(cmd *command.Invocation, dir string, alone bool) (*outbox.Outbox, error) {
 	path, err := expandOutboxPath(dir)
 	if err == nil && alone {

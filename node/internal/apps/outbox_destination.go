@@ -110,7 +110,7 @@ func (o *outboxDialer) dial(ctx context.Context, d outbox.Destination) (*grpc.Cl
 	return command.DialGRPC(ctx, o.addr, o.nodes, grpc.WithChainUnaryInterceptor(refuseIfLeft(o.nodes, o.addr)))
 }
 
-// refuseIfLeft returns an interceptor that fails calls once this node is not ready or another is nearer, so that the sender reconnects.
+// refuseIfLeft returns an interceptor that makes the sender reconnect. It rejects calls if this node is not ready or another node is nearer.
 func refuseIfLeft(nodes *nearby.Monitor, addr string) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if nodes.ShouldLeave(addr) {

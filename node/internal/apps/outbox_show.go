@@ -106,7 +106,7 @@ func errorOfFailure(f *outbox.Failure) error {
 	return errors.New(describeFailure(f))
 }
 
-// homelessFailure returns the last error of a hook that could not record it in any outbox. It returns nil if the command names outboxes.
+// homelessFailure returns the last hook error that could not be recorded in any outbox. It returns nil if the user has named outboxes.
 func homelessFailure(cmd *command.Invocation) error {
 	if cmd.NArg() > 0 {
 		return nil

@@ -94,8 +94,8 @@ func (l location) delete(ctx context.Context) error {
 		return err
 	}
 	files = slices.DeleteFunc(files, func(name string) bool { return !isBackupFile(name) })
-	// Delete no manifest in an empty folder. A bucket with versioning may keep listing a deleted backup's folder, and each run would then add
-	// another delete marker.
+	// Do not try to delete the manifest if the folder is empty. A bucket with versioning may keep listing a deleted backup's folder,
+	// and each pruning would otherwise add another delete marker.
 	if len(files) > 0 {
 		files = slices.Concat([]string{manifestName}, files, []string{manifestName})
 	}

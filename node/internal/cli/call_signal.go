@@ -27,8 +27,8 @@ func leftRunning(ctx context.Context, p *client.Packet, group string) string {
 		command.ShellWord(group), args)
 }
 
-// printAtSignal prints the text if a signal arrives before stop is called. It then raises the signal again to end the
-// process, so that a shell loop around the command stops too.
+// printAtSignal prints the text if a signal arrives before stop is called. It then raises the signal again to end the process, so
+// that a surrounding shell loop stops too.
 func printAtSignal(ctx context.Context, stderr io.Writer, text string) (stop func()) {
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM} {

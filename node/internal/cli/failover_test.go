@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/node/internal/backup"
 )
 
-// The command is given only node a, and learns b's address from a. Both fail once. It must retry, and report the outage only once.
+// The command is given only node a, and learns b's address from a. Both nodes fail once. The command must retry, and report one outage.
 func TestFailoverMovesOn(t *testing.T) {
 	a, b := fakenode.Start(t), fakenode.Start(t)
 	a.Script(0, fmt.Sprintf(`DescribeCluster nodes{addresses{grpc:%q}} nodes{}`, b.Addr), "DiscardDeadLetters !UNAVAILABLE away", "DiscardDeadLetters discarded:7")

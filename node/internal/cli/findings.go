@@ -60,9 +60,10 @@ func headline(f *waystationv1.Finding) string {
 // statusFindings is the maximum number of findings that `status` prints.
 const statusFindings = 5
 
-// noteWorstFindings prints the most urgent problems after the output of `status`, but only in a terminal: scripts and probes must not get
-// extra output, delays or audited refusals. It prints nothing if the node is too old or the key lacks permission. It skips the request for
-// a key that is limited to a namespace, which usually lacks that permission. Such a key is recognized by the missing node version.
+// noteWorstFindings prints the most urgent problems after the output of `status`, but only in a terminal. Scripts and probes must
+// not get extra output or delays, or cause refusals in the audit log. The function prints nothing if the node is too old or the key
+// lacks permission. It skips the request if the key is limited to a namespace, because such a key usually lacks the permission. The
+// status for such a key has no node version.
 func noteWorstFindings(ctx context.Context, cmd *command.Invocation, r *waystationv1.DescribeClusterResponse) {
 	if !host.IsTerminal(cmd.Out) || len(r.GetNodes()) == 0 || r.GetNodes()[0].GetVersion() == "" {
 		return

@@ -58,7 +58,7 @@ func TestGitBackfillStopsAtRefusedPackets(t *testing.T) {
 	cli(t, "", "git", "backfill", "-C", dir).says(t, exitFailure, "retry or drop them first")
 }
 
-// A hook is killed after it has stored a packet but before it has recorded that. The next hook must store it with the same position.
+// A hook is killed after storing a packet, but before updating the ledger. The next hook must store the packet with the same position.
 func TestGitPacketThatIsStoredAgainHasTheSamePosition(t *testing.T) {
 	t.Parallel()
 	dir := gitHistory(t, "commit a")

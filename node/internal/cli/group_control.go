@@ -65,8 +65,8 @@ func runGroupPurge(ctx context.Context, cmd *command.Invocation) error {
 	return purge(ctx, cmd, cmd.Arg(0), *mark)
 }
 
-// countForPurge prints how many packets a purge would remove, and returns a --mark value that limits a purge to just those packets. With
-// JSON output it prints nothing if the purge follows.
+// countForPurge prints how many packets a purge would remove, and returns a --mark value that limits a purge to just those packets.
+// With JSON output, it prints nothing if this command goes on to purge.
 func countForPurge(ctx context.Context, cmd *command.Invocation, group string, purgeFollows bool) (mark string, err error) {
 	q := &waystationv1.PurgeGroupRequest{Group: group}
 	x, err := cmd.Node.PurgeGroup(ctx, q)

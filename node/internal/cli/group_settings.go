@@ -91,8 +91,8 @@ func resolveStart(text string, now time.Time) (string, error) {
 		"For a start in the future give the time, as in 2026-12-01T08:00:00Z; for new packets only, give latest", text, strings.TrimPrefix(text, "+"))
 }
 
-// printGroupSettings prints a row for each setting that has a label. The switch lists only the special cases: settings
-// that share a row, and settings that are hidden while unused.
+// printGroupSettings prints a row for each setting that has a label. The switch statement has only the special cases: settings that
+// share a row, and settings that are hidden while unused.
 func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 	for _, s := range setting.Listed(x) {
 		row := func(shown bool, format string, args ...any) {

@@ -40,8 +40,8 @@ func outboxOfProcesses(t *testing.T) (dir, home string) {
 	return dir, home
 }
 
-// The test never runs `outbox flush`, so the background process must keep retrying until the node is up. Every second
-// sender is killed at a random moment.
+// The test never runs `outbox flush`, so the background process must keep retrying until the node is up. Half of the senders are
+// killed, each at a random moment.
 func TestOutboxWithKilledSendersAndANodeThatIsAway(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)

@@ -50,8 +50,8 @@ func outboxContents(t *testing.T, c *client.Client, repo string) (contents []str
 	return contents
 }
 
-// An outbox is copied, and both copies are sent, so the old packets arrive twice, as after a crash. They must be stored once. The test sets
-// no packet ids, so the result does not depend on how long the node remembers ids.
+// An outbox is copied, and both copies are sent, so the old packets arrive twice, as after a crash. The node must store each packet
+// once. The test sets no packet ids, so the result does not depend on how long the node remembers ids.
 func TestOutboxThatWasCopiedSendsOldPacketsOnceAndLosesNoNewOne(t *testing.T) {
 	c, dir, copied := dialed(t, startNode(t).Addresses.GRPC), t.TempDir(), t.TempDir()
 	cli(t, "", "send", "--outbox", dir, "--repo", "r", file(t, "a", "same"), file(t, "b", "same")).says(t, exitOK, "r outbox 1\nr outbox 2\n")

@@ -76,7 +76,7 @@ func TestDeadCommandsShareTheirFilter(t *testing.T) {
 	wantOutput(t, "dead list --group ci", exitOK, `ERROR\nr:3 .*\n$`)
 }
 
-// An older node does not know the new filters, and would discard all dead letters. The reason "+" in the request makes it refuse instead.
+// An older node does not know the new filters. The reason "+" makes it refuse the request; otherwise it would discard all dead letters.
 func TestNewDeadFiltersMakeAnOlderNodeRefuse(t *testing.T) {
 	n := fakenode.Start(t)
 	for _, flag := range []string{"--error-text=x", "--error-group=0123456789abcdef", "--letter=r:1"} {

@@ -15,7 +15,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// The flag value "cluster" clears a setting, as 0 does. Every setting that has its own word for clearing accepts "cluster" too.
+// The flag value "cluster" clears a setting, as 0 does. This also works for settings that are normally cleared with another word.
 const wordCluster = "cluster"
 
 // textFlag stores a flag's value unparsed, because the value may be a keyword instead of a value of the flag's type.
@@ -33,8 +33,7 @@ func (f *textFlag) Set(text string) error {
 	return nil
 }
 
-// settingFlags defines a flag for each setting of m, except the named ones. The returned function sets
-// the fields of m whose flags were given.
+// settingFlags defines a flag for each setting of m, except the named settings. The returned function copies the given flags into m.
 func settingFlags(fs *pflag.FlagSet, m proto.Message, except ...string) (read func() error) {
 	all := slices.DeleteFunc(setting.Listed(m), func(s setting.Setting) bool { return s.FlagName() == "" || slices.Contains(except, s.Name()) })
 	for _, s := range all {

@@ -55,7 +55,7 @@ func (r *route) carry(from io.Reader, to io.WriteCloser) {
 	}
 }
 
-// The nearest node is cut off silently while commands hold leases. They must switch nodes before gRPC's keepalive or a timeout notices it.
+// The nearest node is silently cut off while commands hold leases. The commands must switch nodes before gRPC's keepalive or a timeout fires.
 func TestCommandsOutlastASiteThatIsCutOff(t *testing.T) {
 	node, proceed := startNode(t).Addresses.GRPC, filepath.Join(t.TempDir(), "proceed")
 	far, near := startRoute(t, node, 40*time.Millisecond), startRoute(t, node, 0)

@@ -61,7 +61,7 @@ func TestCommandHoldsItsGroup(t *testing.T) {
 	awaitOut(t, func(out string) bool { return strings.Contains(out, "held_until=") }, "group", "list")
 }
 
-// The budget is 100, and each command reports a real cost of 20. The packet of 80 fits only if the unused part of the 90 is refunded.
+// The budget is 100, and each command reports a real cost of 20. The estimate of 80 fits only after part of the earlier 90 is refunded.
 func TestCommandReportsItsCost(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --budget 100/h").says(t, exitOK)

@@ -55,7 +55,7 @@ func TestForwardHoldsItsGroup(t *testing.T) {
 	}
 }
 
-// Two unordered packets are mirrored and imported. Both have sequence 1, from which the copies' ids are derived, yet no copy may be dropped.
+// Two unordered packets are mirrored and imported. Both have sequence 1, and a copy's id depends on the sequence. No copy may be lost.
 func TestCopiesKeepCostAndUnordered(t *testing.T) {
 	startNode(t)
 	_, target, _ := startTarget(t, func(*config.Config) {})

@@ -19,7 +19,7 @@ func serveForward(t *testing.T, h http.HandlerFunc) (url string) {
 	return s.URL
 }
 
-// Two workers run through every kind of outage. The group allows one attempt, so a counted failure would create a dead letter.
+// Two workers face every kind of outage. The group allows one attempt, so a counted failure would create a dead letter.
 func TestProviderOutagesCostNoPacket(t *testing.T) {
 	startNode(t)
 	line(t, "", "group create g --max-attempts 1 --backoff-base 1ms --backoff-max 1ms").says(t, exitOK)

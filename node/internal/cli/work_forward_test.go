@@ -227,7 +227,7 @@ func TestKillEndsRequestsToServiceAndFallback(t *testing.T) {
 	}
 }
 
-// The service is down while the circuit breaker retries several times. The group allows one attempt, so a counted failure would be fatal.
+// The service is down while the circuit breaker retries several times. The group allows one attempt, so no failure may count as an attempt.
 func TestOutageMakesNoDeadLetters(t *testing.T) {
 	startNode(t)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

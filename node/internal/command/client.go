@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// ProbeTimeout is how long a node may take to accept a connection and answer. When a command looks for nodes on this machine, it waits
-	// only probeGrace more for the other nodes once the first has answered.
+	// ProbeTimeout is how long a node may take to accept a connection and answer. probeGrace applies when a command looks for nodes
+	// on this machine: after the first answer, the other nodes get only this much more time.
 	ProbeTimeout = 5 * time.Second
 	probeGrace   = time.Second
 	// CallTimeout is the default time limit for one call to a node.

@@ -121,9 +121,8 @@ func OSStreams() Streams {
 	return Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Getenv: os.LookupEnv, Environ: os.Environ, OfProcess: true, nohup: signal.Ignored(syscall.SIGHUP)}
 }
 
-// MisspeltVariables returns the environment variables that look like misspellings of the given
-// ones. They are not an error, because other software also sets variables that begin with
-// WAYSTATION_.
+// MisspeltVariables returns the environment variables that look like misspellings of the given ones. Such variables are not an
+// error, because other software also sets variables that begin with WAYSTATION_.
 func MisspeltVariables(s Streams, variables ...string) []config.Typo {
 	if s.Environ == nil {
 		return nil

@@ -22,8 +22,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Conn is a command's connection to a cluster. It connects at the first call, with the credentials and the
-// namespace of that call's context. Each call has a time limit, and its error is readable and has the right exit code.
+// Conn is a command's connection to a cluster. It connects at the first call, with the credentials and the namespace of that call's
+// context. Each call has a time limit. Errors are rewritten for the user, and carry the right exit code.
 //
 // A Conn keeps using the node that answered first. Use WithFailover or SharedClient to switch nodes after a failure.
 type Conn struct {
@@ -127,8 +127,8 @@ func DialGRPC(ctx context.Context, addr string, nodes *nearby.Monitor, more ...g
 	return conn, nil
 }
 
-// WatchNodes returns a monitor for a command that retries its calls. Commands that do not retry use no monitor, because
-// waiting for a paused node is better than failing.
+// WatchNodes returns a monitor for a command that retries its calls. Commands that do not retry use no monitor, because leaving a
+// paused node would make them fail. It is better for them to wait.
 func WatchNodes(ctx context.Context, found []string) *nearby.Monitor {
 	creds := CredentialsOf(ctx)
 	nodes := nearby.New(found, func(addr string) []grpc.DialOption {

@@ -45,7 +45,7 @@ func TestConnectionThatIsReadyFirstIsChosen(t *testing.T) {
 	}
 }
 
-// Node b stops while it still counts as healthy, as when a whole site is lost. A call that fails at node a must skip b, and retry at a.
+// Node b stops while it still counts as healthy, as when a whole site is lost. After a call fails at node a, the retry must go to a, not b.
 func TestFailoverPassesOverAnotherStoppedNode(t *testing.T) {
 	a, b := fakenode.Start(t), grpc.NewServer()
 	port := testkit.Must((&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0"))

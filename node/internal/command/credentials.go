@@ -199,8 +199,8 @@ func (c *Credentials) clientOptions(s Streams) (opts []client.Option) {
 	return opts
 }
 
-// LearnNamespace asks the node for the namespace of the command's key. Call it only if the name is needed: it uses the same API call as
-// `status`, so the audit log would record an invalid key under that call instead of under the user's actual command.
+// LearnNamespace asks the node for the namespace of the command's key. Call it only if the name is needed. It makes the same API
+// call as `status`, so for an invalid key the audit log would show that call, and not the user's actual command.
 func (n *Conn) LearnNamespace(ctx context.Context) error {
 	c := CredentialsOf(ctx)
 	if c.Key == nil || c.namespace != "" {

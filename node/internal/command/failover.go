@@ -35,11 +35,11 @@ func (invoker) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.Call
 	return nil, errors.ErrUnsupported
 }
 
-// WithFailover returns a client for the repeatable, unary calls of a long-running command. If a node stops or no longer answers,
-// the call is retried on another node, or on the same node once it is back. cmd.Node always uses the same node as this client.
+// WithFailover returns a client for a long-running command. Use it only for unary calls that are safe to repeat. If a node stops or no longer
+// answers, the call is retried on another node, or on the same node once it is back. cmd.Node always uses the same node as this client.
 //
-// Nothing is retried until a node has answered once. If the nodes themselves answer that they are unavailable, for
-// example because they have no leader, the retries end after maxUnavailable. A value of 0 means no limit.
+// Nothing is retried until a node has answered once. The nodes may answer that they are unavailable, for example without a leader.
+// The retries then end after the time maxUnavailable, or never if that is 0.
 func (cmd *Invocation) WithFailover(ctx context.Context, maxUnavailable time.Duration) waystationv1.WaystationClient {
 	n := cmd.Node
 	n.Close() // reconnect, because an existing connection has no monitor

@@ -37,9 +37,9 @@ func NamedNamespace(ctx context.Context) string {
 	return name
 }
 
-// NamespaceArg returns the --namespace flag to append to a suggested command, or "". It repeats a namespace that the user has named, even
-// "default", because WAYSTATION_NAMESPACE could otherwise select another. If none was named, it uses the key's namespace, because the user
-// may run the suggested command with a different key.
+// NamespaceArg returns the --namespace flag to append to a suggested command, or "". If the user has named a namespace, the flag
+// repeats it. This includes "default", because WAYSTATION_NAMESPACE could otherwise select another namespace. If the user has named
+// none, the flag has the key's namespace, because the user may run the suggested command with a different key.
 func NamespaceArg(ctx context.Context) string {
 	if name := NamedNamespace(ctx); name != "" {
 		return " --namespace " + name

@@ -183,8 +183,8 @@ func accepts(addrs []string, dial dialFunc) func(context.Context, int) []string 
 	}
 }
 
-// probeAll probes the addresses in parallel and returns the results in order. It stops after ProbeTimeout, or when the grace
-// period ends. That period starts at the first success. The second result lists the addresses whose probes were still running.
+// probeAll probes the addresses in parallel and returns the results in order. It stops after the time ProbeTimeout, or one grace
+// period after the first success. The second return value lists the addresses whose probes were still running.
 func probeAll(ctx context.Context, addrs []string, grace time.Duration, ask func(ctx context.Context, i int) []string) (found, late []string) {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()

@@ -60,7 +60,7 @@ func (h *Handler) serveAdmitted(w http.ResponseWriter, r *http.Request, m *pathE
 	return err
 }
 
-// admit adds the caller and the namespace to the context. It removes the namespace and console headers, or they would be read as packet fields.
+// admit adds the caller and the namespace to the context. It removes the namespace and console headers, so they do not become packet fields.
 func (h *Handler) admit(w http.ResponseWriter, r *http.Request, caller *access.Caller, m *pathEndpoints, rule *access.Rule, p requestParams) (*http.Request, error) {
 	named := r.Header[namespace.Header]
 	switch {

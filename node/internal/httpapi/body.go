@@ -132,9 +132,9 @@ func requestTimeout(message string) error {
 	return &refuse.Refusal{Code: refuse.CodeUnavailable, Message: message, HTTP: http.StatusRequestTimeout}
 }
 
-// readWithDeadlines reads the body, and fails if the client pauses too long or sends too slowly. On success it clears the read deadline,
-// because net/http would treat a later expiry as a disconnect. On failure the deadline stays, so that it also limits net/http's reading of
-// the remaining body. The slice must be nil, or an empty buffer that receives the body.
+// readWithDeadlines reads the body, and fails if the client pauses too long or sends too slowly. On success it clears the read
+// deadline, because net/http would otherwise treat the expired deadline as a disconnect. On failure the deadline stays, so that it
+// also limits net/http's reading of the remaining body. The slice must be nil, or an empty buffer that receives the body.
 func (h *Handler) readWithDeadlines(w http.ResponseWriter, r *http.Request, body []byte, limit int64) ([]byte, error) {
 	control := http.NewResponseController(w)
 	if r.Body == nil || r.ContentLength == 0 {

@@ -81,8 +81,8 @@ func TestRefusedBodiesAreReadToTheirEnd(t *testing.T) {
 	}
 }
 
-// A client announces 900 bytes of a budget of 1000, and stalls. Meanwhile only small bodies fit. When the client disconnects, nothing is
-// published and its memory is released.
+// The memory budget is 1000 bytes. A client announces a body of 900 bytes, and stalls. Meanwhile only small bodies fit. When the
+// client disconnects, nothing is published and the reserved memory is released.
 func TestBodiesAreBounded(t *testing.T) {
 	f, counted := newFixture(), ""
 	f.calls.CountOverloads(func(reason, _ string, _ int) { counted += reason })

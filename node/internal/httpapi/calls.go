@@ -57,7 +57,7 @@ func isUnfinished(response proto.Message) bool {
 // jsonCopies is how many copies of a packet are in memory while it is encoded as JSON.
 const jsonCopies = 4
 
-// readStored serves LookupPacket and ReadPackets, whose responses count against a budget until they are sent.
+// readStored serves LookupPacket and ReadPackets. Their responses are charged to a memory budget until they are sent.
 func (h *Handler) readStored(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	var request, response proto.Message = &waystationv1.ReadPacketsRequest{}, &waystationv1.ReadPacketsResponse{}
 	if p.packet != "" {
@@ -97,8 +97,8 @@ func (h *Handler) erase(w http.ResponseWriter, r *http.Request, p requestParams)
 	return h.serveCall(w, r, p)
 }
 
-// cancel responds with 409 if the packet was no longer waiting, because some scripts check only the status. An erase shares this path
-// (?erase=true): a path ending in /erase would be ambiguous, because repository names contain slashes.
+// cancel responds with 409 if the packet was no longer waiting, because some scripts check only the status. An erase uses the same
+// path, with ?erase=true. A path ending in /erase would be ambiguous, because repository names contain slashes.
 func (h *Handler) cancel(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	if _, err := parseBool("erase", p.query.Get("erase")); err != nil && p.query.Has("erase") {
 		return err

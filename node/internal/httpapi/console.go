@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/node/internal/console"
 )
 
-// consoleHeader marks the console's requests, and the session cookie is ignored without it. A page of another origin
-// cannot send this header: its browser would first ask for permission, which the node never gives.
+// consoleHeader marks the console's requests. The node ignores the session cookie if this header is missing. A page of another
+// origin cannot send this header: its browser would first ask for permission, which the node never gives.
 const consoleHeader = "Waystation-Console"
 
 func isFromConsole(r *http.Request) bool { return r.Header[consoleHeader] != nil }
@@ -65,8 +65,8 @@ func (h *Handler) sessionToken(r *http.Request) string {
 	return cookie.Value
 }
 
-// identifySession authenticates a browser by its session cookie. An invalid cookie would lock the user out even if the cluster requires no
-// keys, so it is deleted. Only the route GetConsoleSession does that, because every console page calls that route first.
+// identifySession authenticates a browser by its session cookie. An invalid cookie is deleted; otherwise it would lock the user out even if
+// the cluster requires no keys. Only the route GetConsoleSession deletes it, because every console page calls that route first.
 func (h *Handler) identifySession(w http.ResponseWriter, r *http.Request, caller *access.Caller, route *apispec.Route, token string) error {
 	if err := h.origins.checkSame(r); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (h *Handler) signOut(w http.ResponseWriter, r *http.Request, _ requestParam
 	return nil
 }
 
-// setCookie sets the session cookie without a path, so that the browser limits it to the request's folder: /v1, after any prefix of a proxy.
+// setCookie sets the session cookie without a path. The browser then limits the cookie to /v1, including any path prefix of a proxy.
 func (h *Handler) setCookie(w http.ResponseWriter, r *http.Request, token string, maxAgeSeconds int) {
 	http.SetCookie(w, &http.Cookie{
 		Name: h.cfg.Gate.SessionCookie(), Value: token, MaxAge: maxAgeSeconds, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: browserUsesTLS(r),

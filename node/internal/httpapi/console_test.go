@@ -24,7 +24,7 @@ import (
 	"github.com/waystation/waystation/node/internal/console"
 )
 
-// consoleFixture is a node that requires keys and whose configured address is not loopback. It has one key with the publish permission.
+// consoleFixture is a node that requires keys. Its configured address is not loopback. It has one key with the publish permission.
 type consoleFixture struct {
 	*fixture
 	t      *testing.T
@@ -141,8 +141,8 @@ func TestChangedCookieIsRefused(t *testing.T) {
 	})
 }
 
-// The test forges tokens from a key's hash, which backups contain. Only a token with the real key may work. This also pins the token's
-// format, which must stay the same across a rolling update.
+// The test forges tokens from a key's hash, because the hash can be read from a backup. Only a token with the real key may work.
+// The test also pins the token's format, which must stay the same across a rolling update.
 func TestHashAloneMakesNoSession(t *testing.T) {
 	withConsole(t, func(t *testing.T, f *consoleFixture) {
 		c, hash := f.signIn(), apikey.HashOf(f.key)

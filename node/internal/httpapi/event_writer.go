@@ -46,8 +46,8 @@ func (e *eventWriter) add(name, id string, data []byte) {
 	e.events = append(append(append(e.events, "data: "...), data...), "\n\n"...)
 }
 
-// interrupt sends an error as the last event. If it is also the stream's first event, it repeats the id from which the reader resumed. The
-// standard would otherwise let the reader forget that id, and lose its place at the next reconnect.
+// interrupt sends an error as the last event. If no event came before, the error event repeats the id from which the reader
+// resumed. The standard would otherwise let the reader forget that id, and lose its place at the next reconnect.
 func (e *eventWriter) interrupt(err error, lastID string) {
 	refusal := api.ErrorOf(err)
 	if e.retryAfter = refusal.RetryAfter; e.begun {

@@ -10,10 +10,9 @@ import (
 	"github.com/waystation/waystation/node/config"
 )
 
-// browserGuard refuses requests that a web page in a browser on this machine could send. A node on
-// loopback has no other protection. A page can reach 127.0.0.1 with a cross-origin request, or with
-// a same-origin request if its own host name resolves to that address (DNS rebinding). The guard
-// checks the host name, and makes originPolicy apply to every call.
+// browserGuard refuses requests that a web page in a browser on this machine could send. A node on loopback has no other
+// protection. A page can reach 127.0.0.1 with a cross-origin request, or with a same-origin request if its own host name resolves
+// to that address (DNS rebinding). The guard checks the host name, and applies originPolicy to every call.
 type browserGuard struct {
 	host string // of the configured address
 }

@@ -47,7 +47,7 @@ type Config struct {
 	Console console.Files
 	// Cluster and Node are the names that the console shows.
 	Cluster, Node string
-	// Advertise is the node's public address. Web pages on its host, on Listen's host or in TrustedOrigins may make changes without a key.
+	// Advertise is the node's public address. A web page may make changes without a key if its host is in Advertise, Listen or TrustedOrigins.
 	Advertise      string
 	TrustedOrigins []string
 }

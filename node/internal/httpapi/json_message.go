@@ -20,8 +20,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxListedValues limits the length of a list in an administrative request. It is one above the limit for a group's patterns, so that a
-// list with one pattern too many reaches the check of the settings, whose error is more helpful.
+// maxListedValues limits the length of a list in an administrative request. It is the limit for a group's patterns plus one. A list
+// with one pattern too many thus reaches the validation of the settings, which gives a more helpful error.
 const maxListedValues = repository.MaxPatterns + 1
 
 // createParts creates the nested messages that the JSON always has: those whose fields are flattened into the parent, and those marked ALWAYS.

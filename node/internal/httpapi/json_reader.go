@@ -19,8 +19,9 @@ import (
 // with U+FFFD, ignores the case of keys, and cannot say which element of a list is wrong. This
 // reader also decodes content directly from the body.
 //
-// The first error stays in err and ends every loop. null is treated as an absent field. This file parses the structure. json_values.go and json_string.go
-// parse the values. packet.go and json_requests.go parse the requests that have their own readers, and json_message.go parses all other requests.
+// The first error is kept in the field err, and ends all parsing loops. A JSON null is treated as an absent field. This file parses
+// the structure. json_values.go and json_string.go parse the values. packet.go and json_requests.go parse the requests that have
+// their own readers, and json_message.go parses all other requests.
 type jsonReader struct {
 	data      []byte
 	offset    int

@@ -31,14 +31,15 @@ import (
 	"github.com/waystation/waystation/node/internal/httpapi/mcptools"
 )
 
-// A request to /mcp is admitted twice. The request itself needs any valid key, and passes the guards and limits of every route. Each call that its
-// tool then makes goes through api.Local with the request's credentials, and is admitted like the same call over gRPC. The SDK sees the request only
-// once its body is in memory, and its response is buffered, so that the same deadlines and the same memory budget apply as on the other routes.
+// A request to /mcp is admitted twice. The request itself needs any valid key, and is subject to the same guards and limits as on
+// other routes. The requested tool then makes API calls through api.Local, with the request's credentials. Each such call is
+// admitted like the same call over gRPC. The MCP SDK gets the request only after the body is in memory, and the SDK's response is
+// buffered. So the usual deadlines and memory budget apply here too.
 
 const (
 	mcpPath = "/mcp"
-	// maxMCPBytes limits a request body, and is far more than a model writes in one call. The MCP SDK decodes a body several times, so
-	// mcpCopies times its size is reserved in the memory budget. maxMCPTokens limits the number of JSON tokens in a body.
+	// maxMCPBytes limits a request body, and is far more than a model writes in one call. The MCP SDK decodes a body several times, so a body
+	// reserves its size multiplied by mcpCopies in the memory budget. maxMCPTokens limits the number of JSON tokens in a body.
 	maxMCPBytes  = 1 << 20
 	mcpCopies    = 8
 	maxMCPTokens = 4096
@@ -84,8 +85,8 @@ func (h *Handler) serveMCP(w http.ResponseWriter, r *http.Request, p requestPara
 	return nil
 }
 
-// readMCP reads a request body, and reserves the memory that the MCP SDK needs to decode it. Small bodies reserve nothing. Otherwise
-// waiting tool calls would always hold part of the budget, and a body that needs the whole budget would never be read.
+// readMCP reads a request body, and reserves the memory that the MCP SDK needs to decode it. Small bodies reserve nothing. Otherwise tool
+// calls that wait for work would always hold part of the budget, and a body that needs the whole budget would never be read.
 func (h *Handler) readMCP(w http.ResponseWriter, r *http.Request) (body []byte, release func(), err error) {
 	if body, release, err = h.readBody(w, r, maxMCPBytes, "body"); err != nil {
 		return nil, nil, err
@@ -129,9 +130,9 @@ func toolContext(r *http.Request, namespaces []string) context.Context {
 	})
 }
 
-// superviseMCP cancels a tool when the client disconnects, and recovers from the tool's panics. net/http cannot do this, because the MCP
-// SDK runs tools in its own goroutines. The SDK itself cancels only for clients of protocol 2026-07-28. For an older client that has gone,
-// a waiting tool would otherwise lease a packet that nobody receives.
+// superviseMCP cancels a tool when the client disconnects, and recovers from the tool's panics. net/http can do neither, because
+// the MCP SDK runs tools in its own goroutines. The SDK itself cancels only for clients of protocol 2026-07-28. Without
+// superviseMCP, a waiting tool could outlive an older client, and lease a packet that nobody receives.
 func (h *Handler) superviseMCP(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, request mcp.Request) (_ mcp.Result, err error) {
 		defer func() {

@@ -15,9 +15,9 @@ import (
 	"github.com/waystation/waystation/node/internal/httpapi/mcptools"
 )
 
-// Before the protocol version 2026-07-28, a client cancels a call with a notification, and may leave the call's request
-// open. The notification can reach any node, so that node tells all others. Different clients use the same request ids,
-// so the method "initialize" gives each client a random session id, which no node stores.
+// Before the protocol version 2026-07-28, a client cancels a call with a notification, and may leave the call's request open. The
+// notification can reach any node, and the receiving node forwards it to all others. Different clients use the same request ids. To
+// tell clients apart, the method "initialize" gives each a random session id. No node stores this id.
 
 const (
 	mcpSessionHeader = "Mcp-Session-Id"
@@ -85,9 +85,9 @@ func (h *Handler) followCancellations(w http.ResponseWriter, r *http.Request, bo
 	return ctx, cancel
 }
 
-// toolCallName identifies a call by its access key, session id and request id. If the client sends no session id, its
-// address is used instead. Two clients with the same key and address can then cancel each other's calls by mistake.
-// That loses no work, because only waiting calls are cancelled, and the answer tells the agent to call again.
+// toolCallName identifies a call by its access key, session id and request id. If the client sends no session id, its address is
+// used instead. Two clients with the same key and address can then cancel each other's calls by mistake. Such a mistake loses no
+// work: only waiting calls are cancelled, and the answer tells the agent to call again.
 func toolCallName(r *http.Request, id json.RawMessage) string {
 	caller, client := access.FromContext(r.Context()), r.Header.Get(mcpSessionHeader)
 	if client == "" && caller != nil {

@@ -12,11 +12,11 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 )
 
-// originPolicy stops other sites' pages from using a browser's cookie, or from reaching a keyless node through the
-// browser. Requests from other programs pass, because they have neither Origin nor Sec-Fetch-Site.
+// originPolicy blocks web pages of other sites. They must not use the browser's cookie, or reach a node that requires no key.
+// Programs other than browsers are allowed, because they have neither Origin nor Sec-Fetch-Site.
 //
-// The check follows http.CrossOriginProtection, which is not sufficient alone: it allows every GET, compares Origin
-// with a Host header that proxies replace, and does not stop DNS rebinding.
+// The check follows http.CrossOriginProtection, but is stricter. That type allows every GET, and does not stop DNS rebinding. It
+// also compares Origin with the Host header, which proxies replace.
 type originPolicy struct {
 	trusted  []string // the trusted origins, in the format of the Origin header
 	ownHosts []string // the node's own host names, from its settings
@@ -45,8 +45,8 @@ func sameOrigin(origin, host string) bool {
 
 // checkKeyless checks a request that has no key. Such a request may make changes only if it comes from a program or from one of the node's own pages.
 //
-// The same origin is not enough here. Another site can let its name resolve to the node's address after its page has
-// loaded (DNS rebinding). The attack does not work with TLS, or with a name that nobody can register.
+// A same-origin check is not enough: after another site's page has loaded, that site can point its name to the node's address (DNS
+// rebinding). The attack does not work with TLS, or with a name that nobody can register.
 func (o *originPolicy) checkKeyless(r *http.Request) error {
 	origin := r.Header.Get("Origin")
 	if r.Method == http.MethodGet || r.Method == http.MethodHead || slices.Contains(o.trusted, origin) {

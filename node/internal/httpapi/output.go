@@ -56,7 +56,7 @@ const (
 	lastEventHeader = "Last-Event-ID"
 	// positionID is the form of an event's id: the packet's sequence, the run and the offset.
 	positionID = "%d-%d-%d"
-	// endID is the id of the final event. An EventSource always reconnects. If it sends this id, the node stops it by responding with status 204.
+	// endID is the id of the final event. An EventSource always reconnects. If it sends this id, the node answers 204 to end the reconnects.
 	endID = "end"
 )
 
@@ -79,7 +79,7 @@ func (h *Handler) followOutput(w http.ResponseWriter, r *http.Request, p request
 		return err
 	}
 	err := s.run(r)
-	// Before the first event, return errors as an HTTP status. The exception is a reader that resumes at a draining node: it gets an event.
+	// Before the first event, return errors as an HTTP status. But if a reader resumes at a draining node, send the error as an event.
 	if err == nil || !s.begun && (last == "" || !errors.Is(err, api.ErrDraining)) {
 		return err
 	}
@@ -116,8 +116,9 @@ func (s *outputStream) resumeAfter(id string) error {
 	return nil
 }
 
-// position returns the event id from which a reader resumes. It names the packet by sequence, because the node may forget the packet's id.
-// For an unordered packet it has 0 instead: that packet is stored in a repository of its own, so its sequence means nothing in the URL's.
+// position returns the event id from which a reader resumes. It names the packet by sequence, because the node may forget the
+// packet's id. For an unordered packet, the sequence in the event id is 0. Such a packet has a repository of its own, so its
+// sequence means nothing in the repository that the URL names.
 func (s *outputStream) position() string {
 	sequence := s.q.Sequence
 	if s.q.RepoId != s.urlRepo {

@@ -219,8 +219,8 @@ func durationHeader(field, value string) (time.Duration, error) {
 	return d, nil
 }
 
-// deliveryHeaders are the headers that `work --forward` adds to a packet. If such a request arrives here as a webhook, they describe the
-// other cluster's delivery. So they set no field of the new packet, and are stored like any other header.
+// deliveryHeaders are the headers that `work --forward` adds to a packet. If such a request arrives here as a webhook, the headers
+// describe a delivery in the sending cluster. So they set no field of the new packet, and are stored like any other header.
 var deliveryHeaders = []string{
 	"Waystation-Repo", "Waystation-Sequence", "Waystation-Attempt", "Waystation-Lease-Token", "Waystation-Group", "Waystation-Redrive-Of",
 	"Waystation-Superseded", "Waystation-Depth", "Waystation-Base-Repo",

@@ -14,8 +14,8 @@ const (
 	routesHeader = headerPrefix + "Routes"
 	// memoryWait is how long a protobuf request waits for memory. The wait imitates gRPC's flow control.
 	memoryWait = time.Second
-	// smallBodyBytes is the largest protobuf body that bypasses the budget, so that publishers cannot delay a worker's
-	// renewals. The limit on connections bounds the memory of these bodies.
+	// smallBodyBytes is the largest protobuf body that bypasses the memory budget. Without this exception, publishers could delay a
+	// worker's renewals. The connection limit keeps down the total size of these bodies.
 	smallBodyBytes = 16 << 10
 )
 
@@ -33,7 +33,7 @@ func (h *Handler) readProtobuf(w http.ResponseWriter, r *http.Request, field str
 	case r.Header["Content-Encoding"] != nil:
 		return nil, nil, refuse.Invalid("Content-Encoding", "is not supported for a body in protobuf; the field content_encoding says how a packet's content is compressed")
 	}
-	// The limit is twice the largest valid message, so that an oversized packet is refused individually instead of failing the whole request.
+	// The limit is twice the largest valid message. An oversized packet then gets its own error, and does not make the whole request fail.
 	limit, size := 2*int64(h.calls.Limits().MessageBytes()), r.ContentLength
 	switch release = func() {}; {
 	case size > limit:

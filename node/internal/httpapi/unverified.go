@@ -13,9 +13,10 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// Anybody can send a webhook, so bodies with an unchecked signature have two memory budgets of their own. A body reserves from the first as
-// its bytes arrive, so a stalled request holds little. But a burst can fill that budget with partial bodies, none of which can finish. A
-// body that cannot grow therefore waits until its whole length fits into the second budget. One address may use a quarter of each.
+// Anybody can send a webhook, so bodies with an unchecked signature have two separate memory budgets. A body takes memory from the
+// first budget as its bytes arrive, so a stalled request holds little memory. But a burst can fill that budget with partial bodies,
+// none of which can finish. So if the first budget is full, a body waits until its whole length fits into the second budget. One
+// address may use a quarter of each budget.
 const (
 	// unverifiedBodyTime is how long a webhook's body may take. GitHub waits no longer for the response.
 	unverifiedBodyTime = 10 * time.Second
@@ -107,8 +108,8 @@ func (u *unverifiedHold) await(deadline time.Time, next, size int64) bool {
 	return h.unverifiedLine.wait(deadline, func() bool { return u.moveToWhole(size) || u.growTo(next) })
 }
 
-// moveToWhole reserves the body's full size in the second budget, if it fits. One URL may use only half of its sender's allowance. A sender
-// such as GitHub uses the same addresses for all teams, and one team's rate-limited webhooks must not block the other teams'.
+// moveToWhole reserves the body's full size in the second budget, if it fits. One URL may use only half of the sender's share. The
+// reason: GitHub, for example, sends for all teams from the same addresses, and a rate-limited team must not block the others.
 func (u *unverifiedHold) moveToWhole(size int64) bool {
 	h, address := u.h, webhookRoute{from: u.route.from}
 	share := h.wholeBudget.Limit() / api.TeamShare

@@ -27,7 +27,7 @@ import (
 const (
 	// webhookWait is the longest time from a webhook's arrival to the response.
 	webhookWait = 8 * time.Second
-	// The node answers this long before a webhook's sender gives up, to allow for connecting and for the network.
+	// The node answers earlier than the timeout of a webhook's sender, by this margin. The margin covers connecting and network delay.
 	responseTime = 500 * time.Millisecond
 	// minOfferTime is the time reserved for storing a webhook after the longest possible wait.
 	minOfferTime = 250 * time.Millisecond
@@ -170,8 +170,8 @@ func (h *Handler) offerWithRetry(ctx context.Context, packet wire.PacketFields, 
 	}
 }
 
-// maxOfferedBytes limits the total size of the webhooks that are being published to one repository at once. Each counts as at least
-// minOfferedBytes. Without the limit, a burst would overflow the repository's queue, and the retries would slow down the node.
+// maxOfferedBytes limits the total size of the webhooks that are being published to one repository at once. Each webhook is counted as at
+// least minOfferedBytes. Without the limit, a burst would overflow the repository's queue, and the retries would slow down the node.
 const maxOfferedBytes, minOfferedBytes = 2 << 20, 16 << 10
 
 // awaitOffer waits until the repository has room for this webhook, or until the caller's deadline. Even after the deadline the caller tries

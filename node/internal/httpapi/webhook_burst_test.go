@@ -173,7 +173,7 @@ func TestWaitingWebhookIsAnsweredBeforeItsSenderGivesUp(t *testing.T) {
 	}
 }
 
-// Two teams' webhooks come from the same address. One team is over its rate limit. Its webhooks must not fill memory or delay the other's.
+// Two teams send webhooks from one address. One team is over its rate limit. Its webhooks must not fill memory or delay the other team.
 func TestWebhooksThatWaitForTheirLimitHoldLittleAndDelayNoOthers(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		f := newBurstFixture(t, quota.Limits{})

@@ -110,8 +110,8 @@ func (c *Config) dialTLS() *tls.Config {
 	return c.TLS
 }
 
-// windows returns large gRPC flow-control windows if the node has a zone, because its peers may then be far away. The size cannot depend on
-// the measured round trip, because gRPC needs it before a connection opens.
+// windows returns large gRPC flow-control windows if the node has a zone, because its peers may then be far away. The size cannot
+// depend on the measured round trip, because gRPC needs the size before a connection opens.
 func (c *Config) windows() peers.Windows {
 	if c.Settings.Zone == "" {
 		return peers.Windows{}

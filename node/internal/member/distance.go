@@ -43,7 +43,7 @@ func (l lastLeaders) update(ofMeta leadership, partitions []leadership) map[iden
 }
 
 // giveUpIfSilent aborts all calls and streams to a replaced leader that stays silent. An unreachable node does not close its connections.
-// Forwarded calls would wait for their timeouts, and workers would keep capacity reserved for packets from that node.
+// Without the abort, forwarded calls would wait for their timeouts, and workers would keep capacity reserved for packets from that node.
 func (m *Member) giveUpIfSilent(n identity.NodeID) {
 	limit := distance.Allow(formerLeaderSilence, m.transport.RoundTrip(n))
 	silence, known := m.transport.SinceHeard(n)
@@ -57,8 +57,8 @@ func (m *Member) giveUpIfSilent(n identity.NodeID) {
 
 func (m *Member) dropCalls(n identity.NodeID) { m.pool.Drop(n.String()) }
 
-// QuorumRoundTrip returns the round trip to the farthest voter that this node needs for a majority of a group. It is 0
-// if this node alone is a majority, or cannot reach a majority. It does not block.
+// QuorumRoundTrip returns the round-trip time within which this node reaches a majority of a raft group's voters. It is 0 if this
+// node alone is a majority, or cannot reach a majority. It does not block.
 func (m *Member) QuorumRoundTrip(g storage.RaftGroupID) time.Duration {
 	st := m.components.Load().Engine.Status(g)
 	needed := len(st.Conf.Voters) / 2

@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// CopyCounter counts the durable copies of each raft group. It uses reports that were collected from all nodes at the
-// same time. The leader's view alone is not enough: it counts a dead node until an election timeout has passed.
+// CopyCounter counts the durable copies of each raft group. It uses reports that were collected from all nodes at the same time.
+// The leader's view alone is not enough: the leader still counts a dead node until an election timeout has passed.
 type CopyCounter struct {
 	View    *meta.View
 	Reports map[identity.NodeID]*peerv1.ReportResponse
@@ -21,9 +21,9 @@ type CopyCounter struct {
 // leader, and each follower that has everything up to the leader's commit index. A node that is
 // starting, stopping or behind on meta does not count.
 //
-// The count must never be too high, because operators stop a node once the count is 3. During a change of voters, it is
-// therefore the lowest count among the voter sets that an election may still need. It also never exceeds the number of
-// meta's voters.
+// The result must never be too high, because operators take 3 to mean that a node can be stopped. While the voters change, an
+// election may need any of several voter sets, so the result is the lowest count among these sets. The result also never exceeds
+// the number of meta's voters.
 func (c *CopyCounter) DurableCopies(g storage.RaftGroupID, leads *peerv1.GroupReport) uint32 {
 	current := c.CurrentVoters(g, leads)
 	n := len(current)
@@ -52,8 +52,8 @@ func (c *CopyCounter) CurrentVoters(g storage.RaftGroupID, leads *peerv1.GroupRe
 	return current
 }
 
-// VoterSets returns all sets of voters in which some replica needs a majority to be elected. There can be several,
-// because a follower may still have an older configuration, and a joint configuration has two sets.
+// VoterSets returns every set of voters whose majority some replica needs for its election. There can be several sets: a follower
+// may still have an older configuration, and a joint configuration has two sets.
 func VoterSets(replicas []*peerv1.GroupReport) (sets [][]uint64) {
 	for _, r := range replicas {
 		if len(r.GetOutgoing()) > 0 {

@@ -12,8 +12,8 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// leaderReports holds the other nodes' latest reports, from which this node learns the leader of a raft group if it has no replica
-// of that group. Each node is queried independently, so that a distant or unreachable node does not delay the other reports.
+// leaderReports holds the other nodes' latest reports. They tell this node who leads the raft groups of which it has no replica.
+// Each node is queried independently, so that a distant or unreachable node does not delay the other reports.
 type leaderReports struct {
 	mu      sync.Mutex
 	reports map[identity.NodeID]*peerv1.ReportResponse

@@ -32,7 +32,7 @@ type moverTable struct {
 	mu     sync.Mutex
 	groups map[storage.RaftGroupID]*raftGroupMover
 
-	// Only moverLoop uses these fields. They track which nodes were unreachable recently; unsteady is the list for the current pass.
+	// Only moverLoop uses these fields. They track recently unreachable nodes. The field unsteady lists them for the current iteration.
 	lapses   mover.Lapses
 	unsteady []identity.NodeID
 }

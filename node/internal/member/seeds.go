@@ -112,8 +112,8 @@ type joinFailures struct {
 	lastErr          error
 }
 
-// lasts reports whether joining has failed permanently at every probe for a period of giveUpAfter. It runs the probe at most once a second.
-// If the caller does not suspect a permanent failure, the period restarts without a probe.
+// The lasts method reports whether every probe has found a permanent failure to join, for the time giveUpAfter. It probes at most
+// once a second. If the caller does not suspect a permanent failure, that time starts again without a probe.
 func (v *joinFailures) lasts(suspected bool, probe func() (permanent bool, err error)) bool {
 	if !suspected {
 		v.since, v.lastErr = time.Now(), nil

@@ -85,8 +85,8 @@ func (m *Member) transportAddress(n identity.NodeID) (string, bool) {
 	return x.Addresses.Peer, x.Addresses.Peer != ""
 }
 
-// PeerAddress returns the address for gRPC calls to a node. With TLS, the host must be the one that meta records, whatever gossip says.
-// These calls recognize a node only by its certificate's host name, so a wrong gossiped host would let another node pose as it.
+// PeerAddress returns the address for gRPC calls to a node. With TLS, the host comes from meta, even if gossip reports another.
+// These calls recognize a node only by its certificate's host name, so a wrong host from gossip would let one node pose as another.
 func (m *Member) PeerAddress(n identity.NodeID) (string, bool) {
 	addr, ok := m.transportAddress(n)
 	if host := m.hostOf(n); ok && m.cfg.verifiesPeers() && host != "" && withoutPort(addr) != host {

@@ -66,7 +66,7 @@ func (s *routedSession) lendCredit() {
 	s.declineOffers()
 }
 
-// usableCredit returns how many packets the worker may hold. In a group with limits it gets none ahead of time. The caller holds s.mu.
+// usableCredit returns how many packets the worker may hold. If the group has limits, the worker may not prefetch. The caller holds s.mu.
 func (s *routedSession) usableCredit() int {
 	if n := int(s.cfg.Concurrency); n > 0 && n < s.credit && s.local.Limited() {
 		return n

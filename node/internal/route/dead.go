@@ -170,7 +170,7 @@ func (r *Router) forwardDeadCommand(ctx context.Context, to leaderAddr, o query.
 	return query.DeadLetterProgress{Examined: int(resp.GetLooked()), Count: int(resp.GetRedriven()), Next: resp.GetCursor()}, err
 }
 
-// deadStepTime limits how long one request counts dead letters or filters them by error. The response then has a cursor for continuing.
+// deadStepTime limits how long one request may count dead letters or filter them by error. The response then has a cursor for continuing.
 const deadStepTime = 500 * time.Millisecond
 
 // CountDead counts a group's dead letters. It asks one partition after another, and skips those that cannot answer now.

@@ -1,20 +1,18 @@
-// Package route lets every node accept every request. It stands between node/internal/api and actors, and
-// executes each request on the nodes that lead the partitions concerned. Start with router.go.
-// publish.go has the path of a packet, and session.go the path of a delivery.
+// Package route lets every node accept every request. It is the layer between the packages node/internal/api and actors. It
+// executes each request on the leaders of the request's partitions. Start with router.go. publish.go has the path of a packet, and
+// session.go the path of a delivery.
 //
 // # What is forwarded
 //
-// Packets are forwarded unchanged to their partition's leader, over one stream for each pair of
-// nodes (link.go). A call that names repositories goes to the leaders of those repositories
-// (invoke.go). Names stay plain: the number of the request's namespace and the id of its key travel
-// beside them, in a call's metadata or as a mark in a frame.
+// Packets are forwarded unchanged to their partition's leader, over one stream for each pair of nodes (link.go). A call that names
+// repositories goes to the leaders of those repositories (invoke.go). Forwarded names have no namespace prefix. The namespace's
+// number and the access key's id are sent separately, in a call's metadata or as a mark in a frame.
 //
-// A worker's session lives on the entry node and owns the worker's credit. It keeps a sub-session
-// on each node that leads a partition (subsession.go). A sub-session has no credit of its own: the
-// session asks it for a number of packets, and it delivers those that are ready and returns the
-// unused credit (credit.go). The session's ledger (ledger.go) keeps a packet from reaching the
-// worker twice under one lease. The doc of package actors/delivery explains why the client, this
-// package and actors each keep such a ledger.
+// A worker's session lives on the node to which the worker is connected. It owns the worker's credit, the number of packets that
+// the worker may hold. The session keeps a sub-session on each node that leads a partition (subsession.go). A sub-session has no
+// credit of its own. The session asks it for a number of packets. The sub-session delivers the packets that are ready, and returns
+// the unused credit (credit.go). The session's ledger (ledger.go) ensures that no packet reaches the worker twice under one lease.
+// The doc of package actors/delivery explains why the client, this package and actors each keep such a ledger.
 //
 // # One hop
 //
@@ -24,8 +22,7 @@
 //
 // # When a leader changes
 //
-// The former leader answers the packets that are in flight to it. Until then, new packets for that
-// partition are refused with a short delay, so that none overtakes an earlier one. Packets that the
-// former leader does not answer within Config.FormerLeaderTimeout have an unknown outcome. Packets
-// for a partition without a leader are refused at once.
+// The former leader answers the packets that are in flight to it. Until it has answered, new packets for that partition are refused
+// with a short retry delay, so that they cannot overtake the earlier packets. If no answer arrives within
+// Config.FormerLeaderTimeout, a packet's outcome is unknown. Packets for a partition without a leader are refused at once.
 package route

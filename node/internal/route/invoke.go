@@ -35,8 +35,9 @@ func (r *Router) leaderOf(p repository.PartitionID) (leaderAddr, error) {
 	return leaderAddr{leader.node, leader.link.node.PeerAddr}, nil
 }
 
-// CallLeader makes one unary call to the peer port of the leader of p, in the namespace of ctx. If this node is the leader, it makes no call and
-// returns true. The last argument receives the response, and must be a message or a *codec.Raw. The error is a *refuse.Refusal, or the cause of ctx.
+// CallLeader makes one unary call to the peer port of the leader of p, in the namespace of ctx. If this node is the leader, it
+// makes no call and returns true. The last argument receives the response, and must be a message or a *codec.Raw. The error is a
+// *refuse.Refusal, or context.Cause(ctx).
 func (r *Router) CallLeader(ctx context.Context, p repository.PartitionID, method string, req proto.Message, answer any) (local bool, err error) {
 	leader, err := r.leaderOf(p)
 	if err != nil {
@@ -97,8 +98,8 @@ func splitByLeader[T any](ctx context.Context, r *Router, list []T, repo func(*T
 	return out
 }
 
-// forEachBatch runs f for all batches concurrently, waits, and returns the first error that is not retriable. After
-// a retriable error only the elements of that batch are refused, not the whole call.
+// forEachBatch runs f for all batches concurrently, waits, and returns the first error that is not retriable. A retriable error
+// refuses only the elements of its batch, not the whole call.
 func forEachBatch[T any](list []*leaderBatch[T], f func(*leaderBatch[T]) error) error {
 	run := func(b *leaderBatch[T]) error {
 		err := f(b)

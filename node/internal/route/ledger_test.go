@@ -171,7 +171,7 @@ func TestLedgerHoldsExtraPacketsWithoutCredit(t *testing.T) {
 	check("expired", 0)
 }
 
-// Each lease gets a further packet after all its earlier ones were settled. Those packets too must be forgotten once the limit is reached.
+// Each lease gets a new packet after its earlier packets are settled. The ledger must also forget these new packets at its size limit.
 func TestLedgerForgetsLeasesThatGrew(t *testing.T) {
 	var b leaseLedger
 	b.init()

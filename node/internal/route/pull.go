@@ -15,8 +15,8 @@ const (
 	maxPullWaitMs      = 60_000
 	// maxPullBytes limits the total size of a pull's packets. A single packet may be larger.
 	maxPullBytes = 3 << 20
-	// remoteWait is how long a pull waits for nodes that have not responded yet, even if the requested wait is shorter. It
-	// applies twice: to opening the nodes' sessions, and to receiving their packets.
+	// remoteWait is how long a pull waits for nodes that have not responded yet, even if the requested wait is shorter. The pull may
+	// wait this long twice: for the nodes' sessions to open, and for their packets.
 	remoteWait = 2 * time.Second
 )
 

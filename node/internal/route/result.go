@@ -32,8 +32,8 @@ func (r *Router) Result(ctx context.Context, q query.ResultQuery) (x *waystation
 	return x, nil
 }
 
-// waitAtLeaders repeats a waiting call to a partition's leader, until the call finishes, the leader refuses it, or waitMs has passed. Each
-// attempt waits for half of Config.CallTimeout at most, so that a leader that disappears silently does not use up the whole wait.
+// waitAtLeaders repeats a waiting call to a partition's leader, until the call finishes, the leader refuses it, or the time waitMs
+// has passed. Each attempt lasts at most half of Config.CallTimeout. Otherwise a silently lost leader would use up the whole wait.
 func (r *Router) waitAtLeaders(ctx context.Context, waitMs uint32, attempt func(waitMs uint32) (over bool, err error)) error {
 	start, wait := time.Now(), time.Duration(waitMs)*time.Millisecond
 	for {

@@ -28,7 +28,7 @@ func ServerOptions(limits wire.Limits) []grpc.ServerOption {
 		grpc.MaxConcurrentStreams(maxPeerStreams),
 		grpc.WaitForHandlers(true),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-		// Without pings, the sessions of a node that loses power would stay open here, because that node closes no connection.
+		// A node that loses power closes no connection. Without pings, that node's sessions would stay open here.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 15 * time.Second, Timeout: 10 * time.Second}),
 	}
 }
@@ -41,9 +41,9 @@ type Service struct {
 	workRule *access.Rule
 }
 
-// Register adds the public API to s, for requests that other nodes forward. These calls serve only the local partitions and are never
-// forwarded again, so clients must not use s. The Health should not report a drain while the node still leads partitions. The result has
-// the router's methods of peerv1.PeerServer.
+// Register adds the public API to s, for requests that other nodes forward. These calls serve only the local partitions and are
+// never forwarded again, so clients must not use s. The given api.Health should not report a drain while the node still leads
+// partitions. The result implements the router's part of peerv1.PeerServer.
 func (r *Router) Register(s grpc.ServiceRegistrar, cluster api.Cluster, health *api.Health) *Service {
 	calls := api.NewCalls(r.relay, r.delivery, cluster, health, r.cfg.Limits)
 	calls.ServePeers(r.cfg.Namespaces)

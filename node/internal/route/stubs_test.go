@@ -462,7 +462,7 @@ func asDeliverStream(s grpc.ServerStream) peerv1.Peer_DeliverServer {
 	return &grpc.GenericServerStream[peerv1.DeliverRequest, peerv1.DeliverResponse]{ServerStream: s}
 }
 
-// The type reads sends read requests through api.Calls, whose backend is either a router or a stub.
+// The `reads` type sends read requests through api.Calls, whose backend is either a router or a stub.
 type reads struct{ *api.Calls }
 
 func readsOf(relay api.Relay, d api.Delivery) reads {

@@ -151,7 +151,7 @@ func nodesAreShownAndDrained(t *testing.T, admin browser, asked, third *node) {
 	})
 	admin.want(asked, "POST /v1/nodes/third/drain", `{"undo":true}`, 200, "")
 	awaitNodes("the undo", func(_, third shownNode) bool { return !third.DrainRequested })
-	// Drain the stopped node again before removing it. Since the first drain was undone, the partitions have been waiting for it to become a voter.
+	// Drain the stopped node again before removing it. The first drain was undone, so the partitions are waiting to make the node a voter.
 	admin.want(asked, "POST /v1/nodes/third/drain", "", 200, "")
 	admin.want(asked, "DELETE /v1/nodes/third", "", 200, "")
 	await(t, "the removal", func() bool {

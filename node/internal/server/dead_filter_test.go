@@ -103,7 +103,7 @@ func TestNamedDeadLetters(t *testing.T) {
 			`{"letters":[{"sequence":1}]}`:                               "letters[0]",
 			`{"letters":[{"repo_id":"a","sequence":1}],"repo_id":"b"}`:   "cannot be combined",
 
-			// The prefix + marks a request with newer filters. Without those filters, an older node has dropped them, and the request must be refused.
+			// The prefix + marks a request with newer filters. If they are missing, an older node has dropped them. The request must then fail.
 			`{"reason":"+"}`:         "must be attempts",
 			`{"reason":"+rejected"}`: "must be attempts",
 		} {
@@ -117,8 +117,8 @@ func TestNamedDeadLetters(t *testing.T) {
 	})
 }
 
-// A count ends at a time from another node's clock, which may be ahead. The leader must wait for that time, or a discard up to it would hit
-// uncounted dead letters.
+// A count of dead letters has an end time from another node's clock, which may be ahead. The leader must wait until that time.
+// Otherwise a discard with the same end time would remove dead letters that were not counted.
 func TestCountWaitsUntilTheLeadersClockHasPassedItsEnd(t *testing.T) {
 	t.Parallel()
 	withTimedFixture(t, func(t *testing.T, f *fixture) {

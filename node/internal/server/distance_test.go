@@ -163,7 +163,7 @@ func TestBrokenLinkIsBypassed(t *testing.T) {
 	})
 }
 
-// The leader's link to follower A breaks, so it reaches A through follower B. Then that link recovers, and the link to B breaks.
+// The leader's link to follower A breaks, so the leader reaches A through follower B. Then the link to A recovers, and the link to B breaks.
 func TestSilentDetourIsLeftForAMendedLink(t *testing.T) {
 	withFarCluster(t, 3, wan.Link{RoundTrip: 80 * time.Millisecond}, func(t *testing.T, c *farCluster) {
 		leader := c.leader()

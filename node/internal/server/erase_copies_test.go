@@ -77,8 +77,8 @@ func (x *eraseCase) resendAtAPosition() {
 func TestConfirmedEraseHasLeftNothing(t *testing.T) {
 	t.Parallel()
 	const newest = `{"newest_by":"meta:branch"}`
-	// Each case's step "early" runs so long before the erase that the node forgets the packet's id. Erasing any packet also removes such
-	// forgotten packets from the files. So those cases come first, where no earlier erase can hide a failure.
+	// The step "early" runs so long before the erase that the node forgets the packet's id. Any erase also removes such forgotten
+	// packets from the files, and so could hide a failure in a later case. Therefore the cases with this step come first.
 	table := []struct {
 		name                 string
 		early, before, after func(x *eraseCase)

@@ -73,7 +73,7 @@ func TestTheFiguresOfAllNodesAreAddedAndSurviveANode(t *testing.T) {
 		advance(10 * time.Second)
 		all := c.figures("")
 		testkit.Equal(t, "totals", all.totals(), "12 in, 12 out, 1 refused")
-		// One node has delivered one packet after a long wait, and the others many after a short wait. The percentiles must cover all nodes' packets.
+		// One node delivers one packet after a long wait. The others deliver many after a short wait. The percentiles must cover all nodes.
 		if p := all.Points[slices.IndexFunc(all.Points, func(p figurePoint) bool { return p.Wait != nil })]; p.Wait.P50 > 1000 || p.Wait.P99 < 16_000 || p.Receipt == nil {
 			t.Errorf("waits: %+v, receipts: %+v", p.Wait, p.Receipt)
 		}

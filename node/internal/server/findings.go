@@ -73,7 +73,7 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	return list
 }
 
-// strain counts for how many minutes in a row the node has been near its capacity, and for how many it has used too much memory.
+// strain has two counters of consecutive minutes: minutes near the node's capacity, and minutes with too much memory in use.
 type strain struct{ busyMinutes, largeMinutes atomic.Int64 }
 
 func (n *node) watchStrain(ctx context.Context, in *instance) {

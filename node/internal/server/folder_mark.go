@@ -36,7 +36,7 @@ func stateFormatOf(level uint32) int {
 }
 
 // markAtStart records the feature level in the data folder, so that older versions refuse to open it. This matters if the node is about to
-// create a cluster, or was down when the level rose. If it fails, for example on a full disk, Admin.Reconcile tries again.
+// create a cluster, or was down when the level was raised. If the write fails, for example on a full disk, Admin.Reconcile tries again.
 func (n *node) markAtStart(founder bool) {
 	level := n.meta.View().Cluster.FeatureLevel
 	if founder && n.stores.id.Boot == 1 {

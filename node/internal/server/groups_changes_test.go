@@ -23,7 +23,7 @@ func servedGroups(m *repository.View) (text string) {
 	return strings.TrimSpace(text)
 }
 
-// The test changes groups only in meta, like a node that failed before it told the partitions. The partitions must follow anyway.
+// The test changes groups only in meta, as if a node had failed before notifying the partitions. The partitions must still apply the changes.
 func TestPartitionsFollowTheGroupsInMeta(t *testing.T) {
 	withTimedFixture(t, func(t *testing.T, f *fixture) {
 		served := func(want string) {

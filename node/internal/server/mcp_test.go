@@ -75,7 +75,8 @@ const (
 	oneAtOnce = `,"limits":{"requests":1}`
 )
 
-// beginWait calls the tool "take", and returns once it waits. h's key must allow one request at a time: a refused second request shows the wait.
+// beginWait calls the tool "take", and returns once the tool waits. h's key must allow only one request at a time: beginWait
+// detects the wait by the refusal of a second request.
 func (h keyHolder) beginWait(ctx context.Context) <-chan string {
 	answer := make(chan string, 1)
 	go func() { answer <- h.tool(ctx, "take", takeLater) }()

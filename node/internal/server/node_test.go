@@ -208,8 +208,8 @@ func (w testWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// await waits for a condition. The pause between checks grows with a check's duration, up to a limit, because the
-// checks would otherwise use most of the nodes' time on a busy machine.
+// await waits for a condition. After a slow check it pauses longer, up to a limit. Otherwise the checks would use most of the
+// nodes' time on a busy machine.
 func await(t testing.TB, what string, condition func() bool) {
 	t.Helper()
 	const limit = 90 * time.Second

@@ -278,7 +278,7 @@ func TestLiveOutputContinuesAfterADrain(t *testing.T) {
 	c.nodes[0].follow(c.path, "Last-Event-ID", r.lastID).wantOutput(len("before"), "after")
 }
 
-// The cluster's level is too low for live output, and writing output does not raise it. Cancelling in one group does, unless it is refused.
+// The cluster's feature level is too low for live output. Writing output does not raise the level; a successful cancel in one group does.
 func TestLiveOutputNeedsItsLevel(t *testing.T) {
 	t.Parallel()
 	dir := dataDir(t)

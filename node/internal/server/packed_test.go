@@ -130,7 +130,7 @@ func TestBacklogLimitCountsTheOriginalBytes(t *testing.T) {
 	testkit.Equal(t, "status", n.http("POST", "/v1/repos/acme/api/packets", file, nil), http.StatusTooManyRequests)
 }
 
-// The sender compresses packets, and the node changes their repository name or id. It must store the changed packets, not the sender's bytes.
+// The sender compresses packets, and the node changes their repository name or id. The node must store the changed packets.
 func TestPacketsThatASenderPackedAreRenamedAndErased(t *testing.T) {
 	t.Parallel()
 	n := start(t, dataDir(t))

@@ -31,7 +31,7 @@ type peerService struct {
 	loanService
 }
 
-// loanService answers other nodes that borrow a part of a group's rate limit, budget or limit on packets in flight.
+// loanService answers the requests of other nodes to borrow part of a group's limits: its rate, its budget or its packets in flight.
 type loanService struct{ delivery *delivery.Service }
 
 // Borrow implements peerv1.PeerServer.

@@ -188,7 +188,8 @@ func TestNodesStayReadyAndStartBesideALeaderlessPartition(t *testing.T) {
 	}, withOneCopy)
 }
 
-// A group starts at "latest" while a partition is down. It must stay inactive, or it would miss packets sent before that partition learns of it.
+// A group starts at "latest" while a partition is down. The group must stay inactive until that partition knows it. Otherwise the
+// group would miss the packets sent in between.
 func TestGroupThatStartsLatestWaitsForEveryPartition(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		slices.SortFunc(nodes, func(a, b *fixture) int { return len(b.led()) - len(a.led()) })

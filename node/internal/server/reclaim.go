@@ -29,8 +29,8 @@ const (
 	forgottenBytes = 400
 )
 
-// spillReclaimer compacts the Pebble database to free the space of deleted payloads and deleted unordered packets. Pebble itself frees such
-// space only when more data is written, but writing may stop after a backlog or on a full disk.
+// spillReclaimer compacts the Pebble database to free the space of deleted payloads and deleted unordered packets. Pebble itself
+// frees such space only when more data is written, but there may be no more writes after a backlog or on a full disk.
 type spillReclaimer struct {
 	state      *storage.State
 	partitions []*actors.Partition

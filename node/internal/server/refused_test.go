@@ -92,7 +92,7 @@ func TestRemovedNodeComesBack(t *testing.T) {
 	}
 }
 
-// A node with a wrong clock leads all groups. Once other nodes join, it must report the problem and transfer its
+// A node with a wrong clock leads all raft groups. Once other nodes join, the first node must report the problem and transfer its
 // leaderships. It must not lead again while its clock is wrong.
 func TestWrongClock(t *testing.T) {
 	t.Parallel()

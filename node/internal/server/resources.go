@@ -44,8 +44,8 @@ const localBeatsPerBeat = 5
 // cost the followers less than proposals from each of three nodes.
 const localBeatsPerSoleLeaderBeat = 3
 
-// farBeat is the minimum time between two raft entries of a partition that needs a distant node for its majority, regardless of --linger.
-// Without it, a burst would use up the allowed unacknowledged entries, and later packets would wait for a whole round trip.
+// farBeat is the minimum time between two raft entries if a partition's majority needs a distant node. It overrides a shorter --linger.
+// Without it, a burst would reach the limit on unacknowledged entries, and later packets would wait for a whole round trip.
 const farBeat = 3 * time.Millisecond
 
 // heap returns the memory for Go's heap. With cgo the stores allocate outside of it, so their share

@@ -223,7 +223,7 @@ func TestExampleScalesFromZeroThroughEveryNode(t *testing.T) {
 	}
 }
 
-// KEDA before 2.20 reuses one connection, with its TLS settings, for all triggers with the same address. So our example needs a unique address.
+// Before 2.20, KEDA shares one connection and its TLS settings among all triggers with one address. So our example needs a unique address.
 func TestExampleSharesNoConnectionAndRefusalsNameTheSharedOne(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)

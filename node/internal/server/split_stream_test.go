@@ -154,7 +154,7 @@ func TestWorkerOfADrainingNodeSettlesThroughAnotherNode(t *testing.T) {
 	testkit.Prints(t, "result and end", "OK UNAVAILABLE", w.settle(d), w.end())
 }
 
-// Two workers fall silent, with stall limits of an hour and of 2 s. The node must renew the first worker's lease, and let the second expire.
+// Two workers fall silent, with stall limits of an hour and of 2 s. The node must renew the first worker's lease, but not the second's.
 func TestNodeRenewsTheLeasesOfAStalledWorker(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {

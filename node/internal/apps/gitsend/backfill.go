@@ -13,16 +13,16 @@ import (
 	"github.com/waystation/waystation/node/internal/apps/outbox"
 )
 
-// Sync stores a packet for each ref update that the hooks have missed, and returns how many wait for a backfill. It calls makeRoom when the
-// outbox is full.
+// Sync stores a packet for each ref update that the hooks have missed. It returns the number of updates that stay queued until a
+// backfill has finished. It calls makeRoom when the outbox is full.
 func (s *Sender) Sync(ctx context.Context, makeRoom func() error) (held int, err error) {
 	err = (&backfill{Sender: s, makeRoom: makeRoom}).withRoom(ctx, func() error { return s.catchUp(ctx, nil) })
 	return len(s.ledger.queue), err
 }
 
-// Backfill sends the updates that the hooks have missed, and then the history of each ref that existed at the
-// installation. It can be interrupted, and continues at the next call. makeRoom is called when the outbox is full,
-// and after every thousand packets, so that the outbox has space for the hooks' packets. makeRoom does not block the hooks.
+// Backfill sends the updates that the hooks have missed, and then the history of each ref that existed at the installation. It can
+// be interrupted, and continues at the next call. It calls makeRoom when the outbox is full. It also calls makeRoom after every
+// thousand packets, to leave space for the hooks' packets. The hooks can run during that call.
 func (s *Sender) Backfill(ctx context.Context, makeRoom func() error) error {
 	soon, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -73,8 +73,8 @@ func (b *backfill) withRoom(ctx context.Context, f func() error) error {
 	}
 }
 
-// refsInOrder returns the refs whose history must be sent. A ref whose backfill was interrupted comes first, because its new updates wait
-// for it. HEAD's branch is next, so that commits on several branches are sent as part of it. Then come other branches, then tags.
+// refsInOrder returns the refs whose history must be sent. First is a ref with an interrupted backfill, because its new updates are waiting.
+// Next is HEAD's branch, so that commits shared with other branches are sent under HEAD's branch. Then come other branches, then tags.
 func (b *backfill) refsInOrder(ctx context.Context) ([]string, error) {
 	head, _ := b.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // the command fails if HEAD is detached
 	rank := func(name string) int {
@@ -125,7 +125,7 @@ func (b *backfill) sendRef(ctx context.Context, name string) error {
 	})
 }
 
-// history returns the commits that must still be sent for a ref, newest first, and the commit that the oldest one's diff starts from. For a
+// history returns the commits that must still be sent for a ref, newest first. It also returns the base for the oldest commit's diff. For a
 // branch, it follows first parents back to a commit that was already sent. For a tag or other ref, it returns only the ref's value.
 func (b *backfill) history(ctx context.Context, name string, state refState) (steps []string, base string, err error) {
 	if state.cursor == state.had {

@@ -17,8 +17,8 @@ const (
 	backfillMark = " backfill"
 )
 
-// commitSet records the sent commits, which can be the base of a later diff. The file has one commit per
-// line, and is read only for a new ref. The file is not synced, because a lost line only makes a later diff larger.
+// commitSet records the sent commits, which can be the base of a later diff. The file has one commit per line. Only new refs and backfills
+// need to read it. The file is not synced, because a lost line only makes a later diff larger.
 type commitSet struct {
 	dir        string
 	backfilled map[string]bool // for each sent commit, whether a backfill sent it; nil until the file is loaded
@@ -94,8 +94,8 @@ func (s *Sender) baseFor(ctx context.Context, old string, to *commit) (string, e
 	return s.relatedBranch(ctx, to.id)
 }
 
-// relatedBranch returns the last commit that was sent for the main branch, if it shares history with the given commit. A new ref's diff
-// starts from that commit if none of the ref's ancestors was sent in a packet of its own.
+// relatedBranch returns the main branch's last sent commit, if that commit shares history with the given commit. The result is the
+// base for a new ref's diff when no ancestor of the ref was sent in a packet of its own.
 func (s *Sender) relatedBranch(ctx context.Context, id string) (string, error) {
 	head, _ := s.repo.git(ctx, "symbolic-ref", "--quiet", "HEAD") // the command fails if HEAD is detached
 	for _, name := range []string{strings.TrimSuffix(head, "\n"), "refs/heads/main", "refs/heads/master"} {

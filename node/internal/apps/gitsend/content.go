@@ -13,9 +13,9 @@ import (
 
 var errTooLarge = errors.New("the change is larger than a packet")
 
-// A diff is cancelled if it still runs after slowDiff and one of its files is larger than hugeFile. Git processes a whole file before it
-// prints anything for it, so the limit on the output could take minutes to trigger. File sizes are checked only for a slow diff, because
-// the check costs two more processes.
+// A diff is cancelled if it has run for the time slowDiff and has a file of more than hugeFile bytes. The limit on the output is
+// not enough: Git processes a whole file before it prints anything for that file, which can take minutes. File sizes are checked
+// only for a slow diff, because the check costs two more processes.
 const (
 	slowDiff = time.Second
 	hugeFile = 64 << 20

@@ -1,7 +1,7 @@
-// Package gitsend turns the updates of a Git repository's refs into packets. It runs the git program.
+// Package gitsend turns the updates of a Git repository's refs into packets. It works by running git.
 //
-// [Repository.Install] writes the settings into the repository's configuration, and puts a script
-// (hook.sh) in the place of each hook. The script starts the program, which calls [Sender.Send].
+// [Repository.Install] writes the settings into the repository's configuration, and puts a script (hook.sh) in the place of each
+// hook. The script starts waystation, which calls [Sender.Send].
 //
 // Send does not rely on the hooks to report every update once and in order, because hooks may overlap, die, or report
 // no old value. Instead, Send takes a lock and compares the refs with the ledger (ledger.go), which records each ref's
@@ -11,7 +11,7 @@
 // process dies before it removes a stored update from the queue, the next process stores the packet again with the same
 // id, and the node drops the duplicate.
 //
-// Other programs may replace the hooks, or point Git to another folder. managers.go keeps the hooks running where that is
+// Other programs may replace the hooks, or point Git to another folder. managers.go keeps our hooks working in such cases, where
 // possible. status.go finds the hooks that no longer run. It also finds missed updates, which [Sender.Sync] can then send.
 //
 // [Sender.Backfill] sends the history that the refs had at the installation. While a ref's history

@@ -40,9 +40,9 @@ const (
 
 // hookDir is a folder of hooks, with symbolic links resolved.
 //
-// An existing hook is moved to a sibling folder, which the code calls the "second folder". That folder has links to the
-// other files of the hook folder. The hook thus keeps its name and its relative paths, which husky, pre-commit and
-// Gitea need. Renaming the hook would break those tools, and changing core.hooksPath would break their installers.
+// Install moves the user's existing hook to a sibling folder, which the code calls the "second folder". That folder has links to
+// the other files of the hook folder. So the moved hook keeps its name, and its relative paths still work. Both are needed by
+// husky, pre-commit and Gitea. Renaming the hook would break those tools, and changing core.hooksPath would break their installers.
 type hookDir string
 
 func (d hookDir) path(name string) string  { return filepath.Join(string(d), name) }
@@ -109,8 +109,8 @@ func hookBlock(name string) string {
 	return strings.Replace(strings.TrimPrefix(hookScript, shebang), "@NAME@", name, 1)
 }
 
-// linkNeighbours links the hook folder's other files into the folder of the user's moved hooks, which may need them.
-// hook.sh does this too, but may lack the permission.
+// linkNeighbours puts links to the hook folder's other files next to the user's moved hooks, because those hooks may need the
+// files. hook.sh creates such links too, but may lack the permission.
 func (d hookDir) linkNeighbours() {
 	links, _ := os.ReadDir(d.second())
 	for _, e := range links { // remove old links, so that a hook that gitolite has deleted no longer runs
@@ -130,8 +130,8 @@ func (d hookDir) linkNeighbours() {
 	}
 }
 
-// retire disables the user's old hook, which Install had moved aside, after another program has overwritten our script. That program meant
-// to replace the user's hook, so the old hook must not run any more. It is renamed, or deleted if it equals the new hook.
+// retire is called after another program has overwritten our script. That program meant to replace the user's hook, which Install
+// had moved aside. So the moved hook must not run any more: retire renames it, or deletes it if it equals the new hook.
 func (d hookDir) retire(name string, report *Report) error {
 	if !exists(d.saved(name)) {
 		return nil
@@ -195,8 +195,8 @@ func (d hookDir) removeSecond() error {
 	return os.Remove(d.second())
 }
 
-// restoreRenamed uninstalls our script after another installer has renamed it: pre-commit to NAME.legacy (which it still runs), or lefthook
-// to NAME.old. The user's original hook takes that name, as if Waystation had never been installed.
+// restoreRenamed uninstalls our script after another installer has renamed it. pre-commit renames it to NAME.legacy and still runs it;
+// lefthook renames it to NAME.old. The user's original hook gets the script's new name, as if Waystation had never been installed.
 func (d hookDir) restoreRenamed(name string, report *Report) error {
 	for _, renamed := range []string{name + ".legacy", name + ".old"} {
 		if before, after, ours := d.script(renamed); !ours || before+after != shebang {

@@ -123,7 +123,7 @@ func (r *Repository) recordRefs(ctx context.Context, s, earlier *Settings, repor
 	})
 }
 
-// hookPlace is a folder in which Git looks for hooks: those of one worktree or, if worktree is empty, those that run on a push.
+// hookPlace is a folder in which Git looks for the hooks of one worktree. If the field worktree is empty, the hooks are for pushes.
 type hookPlace struct{ dir, worktree string }
 
 // isBelowGitFile reports whether the hook folder is below a .git that is a file, as in a linked worktree or a submodule. Git finds no hooks there.

@@ -17,7 +17,7 @@ import (
 const (
 	configuredSection = "hook.waystation"
 	configuredFile    = "hook.sh"
-	// The command always succeeds, because Git refuses a ref update if its hook fails. It has no absolute path, so the repository can move.
+	// The command always succeeds, because a failed hook makes Git refuse the ref update. It has no absolute path, so the repository can move.
 	configuredCommand = `ws() { [ "$1" = committed ] && ws_file=$(git rev-parse --git-common-dir)/waystation/` + configuredFile + ` && [ -r "$ws_file" ] && . "$ws_file"; :; }; ws`
 )
 
@@ -28,8 +28,8 @@ const (
 	huskyExclude = "\n# `waystation git uninstall` removes the next two lines.\n**/.husky/_/\n**/.husky/reference-transaction\n"
 )
 
-// prepareForManagers writes hooks where Git will look for them if a hook manager is set up later. Before Git 2.54, this protects only
-// against husky, so the report gets warnings. These alternatives were rejected:
+// prepareForManagers writes hooks where Git will look for them if a hook manager is set up later. Before Git 2.54, this works only
+// for husky, so the function adds warnings about other managers to the report. These alternatives were rejected:
 //   - A check in core.fsmonitor overrides the user's global monitor, and makes every `git status` rewrite the index.
 //   - Our own core.hooksPath makes pre-commit refuse to install.
 //   - A check in a rarely used hook does not survive simple-git-hooks, which deletes all hooks.
@@ -129,7 +129,7 @@ func (r *Repository) excludeHuskyFiles(hookDirs []string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o777), os.WriteFile(path, []byte(before+after), 0o666))
 }
 
-// claimantOfPostCommit names a program that owns the post-commit hook or may install it later, or returns "". Our hook there could break it.
+// claimantOfPostCommit names a program that our post-commit hook could break, because it owns that hook or may install it. "" means none.
 func (d hookDir) claimantOfPostCommit() string {
 	text := textOf(d.path(postCommit))
 	_, noLFS := exec.LookPath("git-lfs")

@@ -28,7 +28,7 @@ type change struct {
 	old string // the ref's previous value; may be empty for a new ref
 }
 
-// TooLarge returns the metadata that tell a worker that a packet's content was too large and has been omitted.
+// TooLarge returns the metadata for a packet whose content was omitted because of its size. Workers read the metadata.
 func TooLarge() map[string]string {
 	return map[string]string{"format": formatNone, "too_large": "true"}
 }

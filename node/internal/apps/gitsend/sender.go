@@ -91,11 +91,11 @@ func (s *Sender) enqueueChanges(ctx context.Context, pushes map[string]Push) err
 	return nil
 }
 
-// differences returns the refs below the prefixes that differ from the ledger, in the order in which they must be sent:
+// differences returns the refs below the prefixes whose values differ from the ledger. They are in the order for sending:
 //
 //  1. Deleted refs. Git cannot store the branches a and a/b together, so a worker must delete one before it creates the other.
 //  2. Moved refs.
-//  3. New refs. The diff of a new ref starts at the nearest commit that was sent, so it is smaller after the moved refs.
+//  3. New refs. The diff of a new ref starts at the nearest commit that was sent, so sending the moved refs first makes it smaller.
 func (l *ledger) differences(current []ref, prefixes []string) []ref {
 	missing := maps.Clone(l.refs)
 	maps.DeleteFunc(missing, func(name string, _ refState) bool { return !isBelowAny(name, prefixes) })
@@ -126,7 +126,7 @@ func (s *Sender) refsToCompare(pushes map[string]Push) []string {
 }
 
 // stepsTo returns the values to queue for a ref, given its value in Git (now), its last queued value (tip) and the push that the hook
-// reports. Hooks of concurrent pushes run in any order, so a hook may queue nothing. The last push's hook always queues the current value.
+// reports. Hooks of concurrent pushes run in any order, so the result may be empty. The last push's hook always queues the current value.
 func stepsTo(now, tip string, p Push) []string {
 	switch {
 	case sameID(tip, now):

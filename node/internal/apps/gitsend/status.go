@@ -49,7 +49,7 @@ func (r *Repository) Unsent(ctx context.Context, s *Settings) ([]UnsentRef, erro
 	return unsent, nil
 }
 
-// Missed returns the refs with updates that have not reached the outbox. It gives running hooks about a second to store theirs first.
+// Missed returns the refs with updates that have not reached the outbox. It first waits about a second for running hooks.
 func (r *Repository) Missed(ctx context.Context, s *Settings) ([]UnsentRef, error) {
 	missed, err := r.Unsent(ctx, s)
 	for pause := 250 * time.Millisecond; err == nil && len(missed) > 0 && pause < time.Second; pause *= 3 {

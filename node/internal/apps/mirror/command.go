@@ -50,8 +50,8 @@ const minMirrorBatch, maxMirrorBatch = 128, 1024
 // credit returns how many packets the mirror holds at most.
 func (o *options) credit() int { return max(16*o.concurrency, minMirrorBatch) }
 
-// batch returns the batch size: about an eighth of the packets that the mirror may hold. A batch may wait long for a full repository on the
-// target, and must leave room for the batches of other repositories meanwhile.
+// batch returns the batch size: about an eighth of the packets that the mirror may hold. If a repository is full on the target, its
+// batch may wait for a long time. Batches of other repositories need room meanwhile.
 func (o *options) batch() int { return min(max(o.credit()/8, minMirrorBatch), maxMirrorBatch) }
 
 // Run forwards one cluster's packets to another until it is stopped.
@@ -148,8 +148,8 @@ func targetError(err error) error {
 	return &command.HintedError{Cause: err, Text: "--to: " + forTarget.Replace(err.Error())}
 }
 
-// refusalError returns an error if --exit-when-empty ended the mirror after the target had refused packets. This check
-// is needed when the source's nodes cannot report how many packets remain.
+// refusalError returns an error if the mirror ended because of --exit-when-empty, and the target has refused packets. This check is
+// needed when the source's nodes cannot report how many packets remain.
 func refusalError(exited bool, group string, x Stats) error {
 	if exited && x.Refused > 0 {
 		return fmt.Errorf("mirror: the target refused %d packets: see `dead list --group %s`", x.Refused, command.ShellWord(group))

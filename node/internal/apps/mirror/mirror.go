@@ -1,9 +1,8 @@
-// Package mirror forwards the packets of one cluster to another, in order within each repository and under the same
-// ids. Use it to connect regions, or to move to a cluster with more partitions. Start with mirror.go.
+// Package mirror forwards the packets of one cluster to another, in order within each repository and under the same ids. Use a
+// mirror to connect regions, or to move to a cluster with more partitions. Start with mirror.go.
 //
-// A mirror is a worker of a consumer group on the source. The group's cursors store the mirror's
-// progress, so it resumes there after a stop or a crash. It then resends the packets that it had
-// not settled, and the target recognizes them as duplicates by their ids and origins.
+// A mirror is a worker of a consumer group on the source. The group's cursors store the mirror's progress, so the mirror can resume after a
+// stop or a crash. The mirror then resends its unsettled packets. The target recognizes them as duplicates by their ids and origins.
 package mirror
 
 import (
@@ -131,8 +130,8 @@ func (m *Mirror) handle(ctx context.Context, batch []*client.Delivery) (done int
 			stop = err
 			break
 		}
-		// An unordered packet has a repository of its own. Keep the flag, so that the target forgets that repository afterwards. But several
-		// packets in such a repository are a packet and its follow-ups from workers, which must stay in order.
+		// An unordered packet has a repository of its own. Keep the Unordered flag, so that the target forgets that repository afterwards. The
+		// exception is a batch of several packets: these are a packet and the follow-ups that workers published, and they must stay in order.
 		p.Unordered = len(batch) == 1 && wire.IsUnorderedRepo(d.RepoID)
 		send, indexes = append(send, p), append(indexes, i)
 		done = i + 1
@@ -219,8 +218,8 @@ func (m *Mirror) rootOf(d *client.Delivery) string {
 	return d.Root
 }
 
-// resolveConflict resends a packet under a generated id, after the rest of its batch. It is used if the target already has different
-// content under the packet's id. A target below feature level 13 would drop the packet as a duplicate.
+// resolveConflict is called if the target already has different content under a packet's id. It resends the packet under a generated id,
+// after the rest of the batch. Without a new id, a target below feature level 13 would drop the packet as a duplicate.
 func (m *Mirror) resolveConflict(ctx context.Context, d *client.Delivery, p *client.Packet) (r client.Receipt, err error) {
 	if p.PacketID, err = m.generatedID(ctx, d); err != nil {
 		return r, err

@@ -92,7 +92,7 @@ func (o *Outbox) rebuildLedger() (ledger, error) {
 	return ledger{Last: max(lastNumber(waiting), lastNumber(aside)), Used: usageOf(slices.Concat(waiting, aside))}, err
 }
 
-// adoptOrphans updates the counters for packets whose process died after it had queued their files but before it had counted them.
+// adoptOrphans adds uncounted packets to the counters. They exist if a process died between queuing its files and counting them.
 func (o *Outbox) adoptOrphans(l *ledger) {
 	for {
 		info, err := os.Lstat(o.packetPath(waitingDir, l.Last+1))
@@ -103,7 +103,7 @@ func (o *Outbox) adoptOrphans(l *ledger) {
 	}
 }
 
-// recountIfEmpty corrects l.Used if no packet is waiting. Normally the sending process does that, but none runs for an empty queue.
+// recountIfEmpty corrects l.Used if no packet is waiting. The sending process normally corrects it, but does not run for an empty queue.
 func (o *Outbox) recountIfEmpty(l *ledger) {
 	if waits, err := o.hasPackets(waitingDir); err == nil && !waits {
 		if aside, err := o.list(asideDir); err == nil {
@@ -112,8 +112,8 @@ func (o *Outbox) recountIfEmpty(l *ledger) {
 	}
 }
 
-// syncNumbers makes the waiting packets' file names and the ledger durable. If a power failure restored an old ledger,
-// a new packet could get a lower number than a waiting packet.
+// syncNumbers makes the waiting packets' file names and the ledger durable. Otherwise a power failure could restore an old ledger,
+// and a new packet could get a lower number than a waiting packet.
 func (o *Outbox) syncNumbers() error {
 	var both errgroup.Group // sync concurrently, so that a journaling file system needs only one commit
 	both.Go(func() error { return atomicfile.SyncDir(o.path(waitingDir)) })

@@ -15,9 +15,9 @@ import (
 const (
 	maxCalls     = 64
 	maxCallBytes = 64 << 20
-	// maxReasons limits for how many repositories the sender's status file says why their packets wait.
+	// maxReasons is the maximum number of repositories for which the sender's status file gives a reason for waiting.
 	maxReasons = 100
-	// If a node keeps failing calls without a final answer for nodePatience, the sender reconnects, because that node may be cut off.
+	// The sender reconnects if its calls have failed without a final answer for the time nodePatience, because the node may be cut off.
 	nodePatience = 5 * time.Second
 	// idlePollInterval replaces pollInterval while no node answers, to save a laptop's battery during a long outage.
 	idlePollInterval = 250 * time.Millisecond
@@ -31,7 +31,7 @@ var (
 	errRestart = errors.New("the outbox has changed")
 )
 
-// queue has the waiting packets of one repository. It is either ready, delayed, or has one call in flight.
+// queue holds the waiting packets of one repository. A queue is in one of three states: ready, delayed, or with one call in flight.
 type queue struct {
 	repo     string
 	packets  []entry
@@ -39,8 +39,8 @@ type queue struct {
 	retryAt  time.Time
 }
 
-// sender sends an outbox's packets to one destination, while its process has the sender's lock. One goroutine owns
-// its state. Dials and calls run in the background, and return a function that applies their result.
+// sender sends an outbox's packets to one destination, while its process has the sender's lock. One goroutine owns its state. Each
+// dial or call runs in the background, and returns a function that applies the result to that state.
 type sender struct {
 	outbox      *Outbox
 	lock        *os.File

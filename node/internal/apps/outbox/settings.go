@@ -24,8 +24,8 @@ const (
 type Settings struct {
 	Version int `json:"version"`
 	Destination
-	// Inherited decides what happens if a command that stores packets omits a connection setting. If true, the outbox's value applies. It is
-	// false for an outbox that such a command created implicitly: an omitted namespace then means the default namespace.
+	// Inherited decides what happens if a command that stores packets omits a connection setting. If true, the outbox's value applies.
+	// Inherited is false if such a command created the outbox implicitly. An omitted namespace then means the default namespace.
 	Inherited bool `json:"inherited"`
 	// MaxPackets and MaxBytes limit the packets that wait or were set aside.
 	MaxPackets int64 `json:"max_packets"`

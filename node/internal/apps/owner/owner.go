@@ -1,5 +1,5 @@
-// Package owner switches a root process to the owner of a folder. New files then belong to the owner, and the command
-// fails on files that the owner cannot read. Calling chown afterwards would not detect such files.
+// Package owner switches a root process to the owner of a folder. New files then belong to the owner, and the command fails on
+// files that the owner cannot read. Staying root and calling chown afterwards would not detect such unreadable files.
 package owner
 
 import (
@@ -44,7 +44,7 @@ func Name(path string) string {
 	return strconv.Itoa(uid)
 }
 
-// LocksOut reports whether dir belongs to a different user than the second folder, and is not writable for that folder's owner.
+// LocksOut reports whether the owner of the second folder is locked out of dir: another user owns dir, and has not shared write access.
 func LocksOut(dir, model string) bool {
 	uid, gid, mode := stat(dir)
 	wantUID, wantGID, _ := stat(model)

@@ -24,9 +24,9 @@ const (
 	signalGrace = time.Second
 )
 
-// DrainThenKill returns two contexts. The first context ends at the first signal, and running packets may then finish.
-// The second context ends at the second signal, and stops the commands too. This is needed because the commands have
-// their own process groups, and would keep running without a lease. A third signal gets the default handling.
+// DrainThenKill returns two contexts. The first context ends at the first signal, and running packets may then finish. The second
+// context ends at the second signal, and stops the commands too. The commands have their own process groups, so they would
+// otherwise keep running without a lease. A third signal gets the default handling.
 func DrainThenKill(ctx context.Context, stderr io.Writer, draining string) (drain, kill context.Context, stop func()) {
 	drain, endDrain := context.WithCancel(ctx)
 	kill, endKill := context.WithCancel(ctx)

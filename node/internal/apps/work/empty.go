@@ -43,8 +43,8 @@ type EmptyWatcher struct {
 	pauseReported   bool // the current pause was printed
 }
 
-// EmptySince reports whether a check of the nodes that began after the given time found no packet that the group could process. The client
-// calls it while the worker is idle.
+// EmptySince reports whether the nodes have no packet that the group could process. Only a check that began after the given time
+// counts. The client calls EmptySince while the worker is idle.
 func (w *EmptyWatcher) EmptySince(since time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -49,9 +49,8 @@ func (o *forwardOptions) flags(fs *pflag.FlagSet) {
 	fs.DurationVar(&p.Wait, add("connection-wait"), p.Wait, "let a request wait up to `DURATION` when all connections are busy")
 }
 
-// defaultForwardBreaker is the default value of --breaker when --forward is given. The breaker reduces the load on a
-// service that is down. The value exceeds a group's default number of attempts, so that a single bad packet does not
-// open the breaker.
+// defaultForwardBreaker is the default value of --breaker when --forward is given. The breaker reduces the load on a service that
+// is down. The value is higher than a group's default number of attempts, so that a single bad packet does not open the breaker.
 const defaultForwardBreaker = 10
 
 // firstGivenFlag returns the name of a given flag that requires --forward, or "".

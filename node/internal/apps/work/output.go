@@ -43,7 +43,7 @@ type commandOutput struct {
 	kept   resultBuffer
 }
 
-// newOutput returns the destination for a command's output. Unless it becomes a result or a follow-up packet, it goes to the worker's stdout.
+// newOutput returns the destination for a command's output: the worker's stdout, unless the output becomes a result or a follow-up packet.
 func (o outputOptions) newOutput(d *client.Delivery, stdout io.Writer) *commandOutput {
 	out := &commandOutput{outputOptions: o, writer: stdout}
 	if o.keepOutput || o.thenKind != "" {

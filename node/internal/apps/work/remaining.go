@@ -133,11 +133,11 @@ func RemainingInCluster(ctx context.Context, c *client.Client, group string) (Re
 	return sum, err
 }
 
-// remainingOnNodes sums a group's remaining work from the metrics of the nodes that are not down. If a node's metrics cannot be read,
-// for example behind a load balancer, it uses the group's counts from the API instead. If that fails too, the sum covers only the
-// other nodes, and failedNode is the first node that failed.
+// remainingOnNodes sums a group's remaining work from the metrics of the nodes that are not down. If a node's metrics cannot be
+// read, for example behind a load balancer, the function uses the group's counts from the API instead. If that fails too, the sum
+// covers only the other nodes, and failedNode is the first node that failed.
 //
-// The metrics come first, because they distinguish blocked from ready packets, and because older nodes have no counts.
+// The metrics are preferred, because they distinguish blocked from ready packets, and because older nodes have no counts.
 func remainingOnNodes(ctx context.Context, c *client.Client, nodes []client.NodeInfo, group string) (sum Remaining, failedNode string, failure error) {
 	limited, cancel := context.WithTimeout(ctx, command.ProbeTimeout)
 	defer cancel()

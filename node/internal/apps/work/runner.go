@@ -35,10 +35,9 @@ type commandRunner struct {
 // errTimedOut ends the context of a command that exceeds --timeout.
 var errTimedOut = errors.New("timed out")
 
-// handle runs the command on one packet. The exit code decides the settlement: 0 means done, 65 makes the packet a dead
-// letter, and any other code causes a retry. No attempt is counted if the command exits with the code of --later-exit,
-// cannot be started, or fails during the worker's shutdown, which may have interrupted it. A command that cannot be
-// started also stops the worker.
+// handle runs the command on one packet. The exit code decides the settlement: 0 means done, 65 makes the packet a dead letter, and any other
+// code causes a retry. No attempt is counted in three cases: the command exits with the code of --later-exit; it cannot be started; or it
+// fails during the worker's shutdown, which may have interrupted it. A command that cannot be started also stops the worker.
 func (r *commandRunner) handle(lease context.Context, d *client.Delivery) error {
 	env, err := r.environment(d)
 	if err != nil {

@@ -1,9 +1,9 @@
-// Package s3 is a small client for one bucket of S3-compatible storage. It has the calls that
-// backups need. Start reading at [New], then request.go.
+// Package s3 is a small client for one bucket of S3-compatible storage. It has only the calls needed for backups. Start reading at
+// [New], then request.go.
 //
-// Objects are written and read in pieces that fit in memory. Every request therefore has a bounded
-// size and a timeout, and can be repeated. Credentials come from the caller, or from the service that
-// [Config.ReadVariables] finds in the environment. The package never looks for a metadata service.
+// Objects are written and read in pieces that fit in memory. Every request therefore has a bounded size and a timeout, and can be
+// repeated. Credentials come from the caller, or from the service that [Config.ReadVariables] finds in the environment. The package
+// never looks for a cloud's instance metadata service on its own.
 package s3
 
 import (

@@ -24,8 +24,8 @@ func onThisMachine(host string) bool {
 	return host == "localhost" || ip.IsLoopback() || host == ecsAgent || host == eksAgent || ip.String() == eksAgentIPv6
 }
 
-// proxyUnlessLocal bypasses the proxy for requests to a credentials agent. The proxy would see the token, and could
-// only reach the agent on the proxy's own machine.
+// proxyUnlessLocal bypasses the proxy for requests to a credentials agent. Otherwise the proxy would see the token. Also, a proxy
+// can reach only the agent on its own machine.
 func proxyUnlessLocal(proxy func(*http.Request) (*url.URL, error)) func(*http.Request) (*url.URL, error) {
 	return func(r *http.Request) (*url.URL, error) {
 		if onThisMachine(r.URL.Hostname()) {

@@ -59,7 +59,7 @@ func newCluster(environ []string) (c *cluster, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the demo's folder: %w; set TMPDIR to a writable folder", err)
 	}
-	// Nodes register in the user's cache folder so that commands find them. Redirect that folder, so that the demo's nodes are not found.
+	// A node registers in the user's cache folder, where commands look for nodes. Redirect that folder to hide the demo's nodes.
 	for _, name := range []string{"HOME", "XDG_CACHE_HOME", "LocalAppData", FolderVariable} {
 		c.environ = append(c.environ, name+"="+c.dir)
 	}

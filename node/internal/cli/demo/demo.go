@@ -1,6 +1,7 @@
 // Package demo runs `waystation demo`: three node processes in a temporary folder, with senders and workers.
 //
-// Run, in demo.go, owns the nodes. Only its loop starts and kills them, in response to the user's input. The other parts run concurrently:
+// The function Run, in demo.go, owns the nodes. Only its loop starts and kills them, in response to the user's input. The other
+// parts run concurrently:
 //
 //   - cluster.go manages the nodes. process.go ensures that their processes end when the demo ends.
 //   - proxy.go forwards requests for the console to any node that is up.

@@ -21,7 +21,7 @@ const (
 	idPrefix = "demo-"
 )
 
-// count has the number of accepted packets in each state. Receipts is the sum of the next four fields.
+// count holds the number of accepted packets in each state. The field Receipts is the sum of the next four fields.
 type count struct {
 	Receipts  int `json:"receipts"`
 	Processed int `json:"processed"` // packets that the demo's indexer has processed

@@ -25,8 +25,8 @@ const (
 	logTailBytes  = 4096
 )
 
-// process is one run of a node. Its standard input is a pipe that only the demo holds open, so the node
-// notices the demo's end on every system, even after SIGKILL: see ServeNode.
+// process is one run of a node. Its standard input is a pipe that only the demo holds open. The pipe closes when the demo ends, on
+// every system and even after SIGKILL. See ServeNode.
 type process struct {
 	cmd  *exec.Cmd
 	log  logTail

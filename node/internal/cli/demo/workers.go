@@ -80,8 +80,8 @@ func (x indexer) index(ctx context.Context, d *client.Delivery) error {
 	return nil
 }
 
-// fault makes one packet of the failing repository fail all of its attempts, so that it blocks the repository.
-// The fault ends when the user redrives or discards the packet. It is safe for concurrent use.
+// fault blocks the demo's failing repository: every attempt at one of its packets fails. The fault ends when the user redrives or
+// discards the packet. It is safe for concurrent use.
 type fault struct {
 	mu       sync.Mutex
 	disarmed bool

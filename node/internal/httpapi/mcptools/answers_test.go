@@ -138,7 +138,7 @@ func TestWorkThatAGroupNeverHadIsNotReportedAsDone(t *testing.T) {
 			a.refused("wait", args{"repo": "acme/api", "sequence": 1, "group": group}, "NOT_FOUND")
 		}
 
-		// The group "late" now finishes a later packet. The node can then no longer tell whether that group did packet 1 or never got it.
+		// The group "late" now finishes a later packet. After that, the node cannot tell whether the group processed packet 1 or never got it.
 		a.send("acme/api", "more")
 		a.call("finish", args{"handle": a.call("take", args{"group": "late"})["handle"]})
 		a.call("wait", args{"repo": "acme/api", "sequence": 1, "group": "late"}).advises(t, "or this group never got it")

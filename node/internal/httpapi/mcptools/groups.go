@@ -72,7 +72,8 @@ func (t *tools) existingGroup(ctx context.Context, name, repo string, sequence u
 	return name, nil
 }
 
-// takers narrows the groups to those whose filter accepts the repository, then to those that got the packet. Neither step empties the list.
+// takers filters the groups twice: by whether they accept the repository, then by whether they got the packet. It skips a step that would
+// leave no group.
 func (t *tools) takers(ctx context.Context, groups []*waystationv1.Group, repo string, sequence uint64) []*waystationv1.Group {
 	narrow := func(takes func(*waystationv1.Group) bool) {
 		if slices.ContainsFunc(groups, takes) {

@@ -13,9 +13,9 @@ import (
 // renewalsPerLease is the number of renewals per lease duration. It leaves time to switch to another node if a renewal gets no answer.
 const renewalsPerLease = 5
 
-// keeper renews the leases of an agent that is connected over standard input and output. The leases are short, so that
-// they expire soon if this process is killed. If the agent misses its deadline or disconnects, the keeper settles the
-// lease as failed. The failure counts as an attempt, so that a packet becomes a dead letter if it crashes every agent.
+// keeper renews the leases of an agent that is connected over standard input and output. The leases are short, so that they expire
+// soon if this process is killed. If the agent misses its deadline or disconnects, the keeper settles the lease as failed. The
+// failure counts as an attempt, so a packet that crashes every agent becomes a dead letter.
 //
 // A nil keeper renews nothing. Each lease is then long enough to last until the agent's deadline.
 type keeper struct {
@@ -43,8 +43,8 @@ func (k *keeper) leaseFor(silence time.Duration) time.Duration {
 	return min(k.lease, silence)
 }
 
-// hold starts renewing a lease for an agent, or extends the time by which the agent must report again. It returns that deadline, which is
-// zero if k is nil. A deadline that has passed is not extended, because the lease may already be being settled as failed.
+// hold starts renewing a lease for an agent, or extends the deadline for the agent's next report. It returns the deadline, or zero
+// if k is nil. A deadline that has passed is not extended, because the keeper may already be settling the lease as failed.
 func (k *keeper) hold(h handle) (deadline time.Time, inTime bool) {
 	if k == nil {
 		return time.Time{}, true

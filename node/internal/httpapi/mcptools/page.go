@@ -37,8 +37,8 @@ func pageOf(data []byte, offset uint64) *page {
 	return w.page()
 }
 
-// contentPage decompresses a packet's content, and returns the page at the given offset. A few KiB can expand to many MiB, and a node
-// serves many callers at once, so the decompressed content is never in memory as a whole.
+// contentPage decompresses a packet's content, and returns the page at the given offset. It never holds the whole decompressed
+// content in memory, because a few KiB can expand to many MiB, and a node serves many callers at once.
 func contentPage(p *waystationv1.CodePacket, offset uint64) *page {
 	w := newPageWriter(offset)
 	if err := decodeContent(w, p); err != nil {

@@ -114,7 +114,7 @@ func (t *tools) outputEndsWith(ctx context.Context, h handle, size uint64, messa
 // outputWriter serialises one lease's writes. Concurrent writes would use the same offset, and the node would store only one.
 type outputWriter struct {
 	turn chan struct{} // a lock that is held during a write
-	// end is the output's size after the last message, and sum is the hash of that message.
+	// The field end is the output's size after the last message. The field sum is the hash of that message.
 	end uint64
 	sum [sha256.Size]byte
 }

@@ -1,9 +1,9 @@
 // Package mcptools lets coding agents work on packets through the Model Context Protocol. It uses only the public
 // API, so that `waystation mcp` and a node's /mcp serve the same tools.
 //
-// server.go lists the tools with their descriptions. take.go leases one packet and returns a handle (handle.go).
-// progress.go and settle.go accept that handle on any server. send.go and look.go need no handle. Over standard input
-// and output, keeper.go renews the leases and ends them when the agent vanishes. ADR 0049 has the reasons.
+// server.go lists the tools with their descriptions. take.go leases one packet and returns a handle (handle.go). progress.go and
+// settle.go accept that handle, even if another server issued it. send.go and look.go need no handle. If the agent is connected
+// over standard input and output, keeper.go renews its leases, and ends them when the agent is gone. ADR 0049 has the reasons.
 package mcptools
 
 import (
@@ -26,8 +26,8 @@ const (
 	callLimit          = 50 * time.Second
 	defaultWaitSeconds = 20
 	maxWaitSeconds     = 40
-	// A failing API call is retried for nodeRetries inside a node, whose shutdown has to wait for the call. `waystation mcp` retries for the
-	// longer commandRetries, because it can switch to another node.
+	// Inside a node, a failed API call is retried for the time nodeRetries, which is short because the node's shutdown waits for the
+	// call. `waystation mcp` retries for the longer time commandRetries, because it can switch to another node.
 	nodeRetries    = 2 * time.Second
 	commandRetries = 10 * time.Second
 )
@@ -122,8 +122,9 @@ func (t *tools) server(life context.Context, version string) *mcp.Server {
 	return s
 }
 
-// addTool adds a tool that returns the same JSON twice: as structured content and as text. Both must be complete, because each client shows its model
-// only one form. The tool has no output schema, because output schemas would double the size of the tool list in every agent's context.
+// addTool adds a tool that returns the same JSON twice: as structured content and as text. Both must be complete, because a client
+// passes only one of the two forms to its model. The tool has no output schema, because output schemas would double the size of the
+// tool list in every agent's context.
 func addTool[In, Out any](life context.Context, s *mcp.Server, handle func(context.Context, In) (*Out, error), tool *mcp.Tool) {
 	schema := inputSchema[In]()
 	tool.InputSchema = schema

@@ -40,7 +40,7 @@ func (t *tools) finish(ctx context.Context, in finishInput) (*settleOutput, erro
 	return &settleOutput{State: "done", Next: "The work is done." + afterSettling}, nil
 }
 
-// giveBack settles unfinished work as RETRY or DEAD. RELEASE would not do: it takes no delay or reason, and succeeds even for finished work.
+// giveBack settles unfinished work as RETRY or DEAD. RELEASE is unsuitable: it takes no delay or reason, and succeeds even for finished work.
 func (t *tools) giveBack(ctx context.Context, in giveBackInput) (*settleOutput, error) {
 	if in.DelaySeconds > maxDelaySeconds {
 		return nil, invalid("delay_seconds", "must be at most 86400")

@@ -17,8 +17,8 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// stdio adapts standard input and output for the SDK. Without it, the SDK would stop at the first invalid line, and the
-// agent would lose its work. At the end of the input, the SDK would also abandon the calls in progress, even a send.
+// stdio adapts standard input and output for the SDK. Without this adapter, the SDK would stop at the first invalid line, and the agent would
+// lose its work. At the end of the input, the SDK would also abandon the calls in progress, even a call that sends a packet.
 type stdio struct {
 	ctx      context.Context
 	in       *bufio.Reader

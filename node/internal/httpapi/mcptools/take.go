@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// defaultLeaseSeconds is far above a group's usual lease, because an agent cannot renew a lease while it thinks or runs tests.
+	// defaultLeaseSeconds is much longer than a group's usual lease, because an agent cannot renew a lease while it thinks or runs tests.
 	defaultLeaseSeconds = 600
 	maxLeaseSeconds     = 12 * 3600
 	maxIdleNames        = 256
@@ -74,9 +74,8 @@ func (t *tools) take(ctx context.Context, in takeInput) (*takeOutput, error) {
 
 // pull leases one packet. It returns nil if no packet becomes available before the given time.
 //
-// A pull first returns the leases that its worker already holds. So once a pull has returned a packet, its worker name is
-// never used again: a second agent would get the same lease. Other names are reused, which recovers a lease whose answer
-// was lost.
+// The API's Pull first returns any leases already held under the same worker name. So a name that has received a packet is never used again;
+// otherwise a second agent would get the same lease. Other names are reused, so that a lease is recovered if the response was lost.
 func (t *tools) pull(ctx context.Context, group string, lease time.Duration, until time.Time) (d *waystationv1.Delivery, err error) {
 	name := t.workerName()
 	err = t.retry(ctx, func() error {

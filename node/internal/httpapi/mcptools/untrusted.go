@@ -16,8 +16,8 @@ const (
 	maxNoteBytes     = 2_000  // limits an error text or an excerpt of the latest output
 )
 
-// untrusted is the part of a tool's answer that holds all text from senders and other workers, except repository names. Such text is always
-// an escaped JSON string in here, so it cannot pose as another field of the answer, or as our own instructions.
+// untrusted is the part of a tool's answer that holds all text from senders and other workers, except repository names. Each such
+// text is an escaped JSON string, so it cannot pose as another field of the answer, or as our own instructions.
 type untrusted struct {
 	Warning      string            `json:"_warning"`
 	ID           string            `json:"id,omitempty"`

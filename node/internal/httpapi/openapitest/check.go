@@ -21,9 +21,9 @@ import (
 	"github.com/waystation/waystation/docs"
 )
 
-// Check fails the test unless the OpenAPI file describes this answer to r. It is stricter than the file, which
-// lets later versions add keys: an answer must have no key that the file does not list. A request that matches
-// no route must be refused, unless it is for the profiles. Check may be called from any goroutine.
+// Check fails the test unless the OpenAPI file describes this answer to r. The file allows unlisted keys, so that later versions
+// can add some. Check is stricter, and refuses unlisted keys. A request that matches no route must be refused, unless it is for the
+// profiles. Check may be called from any goroutine.
 func Check(t testing.TB, r *http.Request, status int, header http.Header, body []byte) {
 	t.Helper()
 	path := cmp.Or(r.URL.Opaque, r.URL.EscapedPath())

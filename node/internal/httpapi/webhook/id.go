@@ -15,7 +15,7 @@ import (
 // is none. GitHub and Stripe send an event to all subscriptions under one id, so ID appends a suffix that identifies
 // the subscription. docs/reference/webhooks.md lists the senders.
 func ID(header http.Header, body []byte) string {
-	// Use Webhook-Id only if the timestamp shows that the sender follows Standard Webhooks. Others may send the same Webhook-Id with every event.
+	// Use Webhook-Id only with the timestamp header of Standard Webhooks. Other senders may put the same Webhook-Id on every event.
 	var standard string
 	if header.Get("Webhook-Timestamp") != "" {
 		standard = header.Get("Webhook-Id")

@@ -12,7 +12,7 @@ import (
 var (
 	// assignment matches a line of a .env file, a shell script or YAML. The value must not start with "=", so that base64 padding does not match.
 	assignment = lazy.Regexp(`^(?:export\s+|\$env:)?([A-Za-z_][\w.-]*)\s*[=:]\s*([^=\s].*)$`)
-	// variableName matches what looks like a variable's name, so that a password with "=" or ":" is not mistaken for an assignment.
+	// variableName matches text that looks like a variable's name. Without it, a password with "=" or ":" could be taken for an assignment.
 	variableName = lazy.Regexp(`^[A-Z0-9]+_[A-Z0-9_]+$|(?i:secret|token|key|hook)`)
 	quoted       = lazy.Regexp("^(?:\"(.*)\"|'(.*)'|`(.*)`|[“„‘](.*)[”“’])$")
 	prefixed     = lazy.Regexp(`^whsec_[\w+/=-]+$`)

@@ -32,7 +32,8 @@ type Method[Q, A any] func(peerv1.PeerClient, context.Context, Q, ...grpc.CallOp
 // Ask sends q to all nodes concurrently, and blocks until each node has answered or failed. It has no timeout except ctx.
 // A node whose version lacks the method fails with codes.Unimplemented.
 //
-// For this node, Ask calls the argument named local instead, on the caller's goroutine. If the function is nil, this node is skipped.
+// For this node, Ask makes no remote call, but runs the function `local` on the caller's goroutine. If that function is nil, this
+// node is skipped.
 func Ask[Q, A any](ctx context.Context, nodes Nodes, remote Method[Q, A], local func(context.Context, Q) (A, error), q Q, options ...grpc.CallOption) (answers map[identity.NodeID]A, failures map[identity.NodeID]error) {
 	answers, failures = map[identity.NodeID]A{}, map[identity.NodeID]error{}
 	var mu sync.Mutex

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// releasedNames are the names under which released nodes call and serve the methods. None may change.
+// releasedNames are the method names that released versions use on the wire. No name may change.
 var releasedNames = []string{
 	"Peer/Info", "Peer/Promise", "Peer/Join", "Peer/Propose", "Peer/Spread", "Peer/Report", "Peer/MarkFolder", "Peer/Workers",
 	"Lanes/Deliver", "Lanes/Spelling", "Copies/Verify", "Copies/Advance", "Copies/Export", "Access/AwaitAccess", "Access/ShareUsage",

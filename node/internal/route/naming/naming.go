@@ -1,15 +1,13 @@
-// Package naming lets clients use any spelling of a repository's name. It stands between node/internal/api
-// and node/internal/route, so that the rule of package reponame applies to every request. Start with
-// naming.go.
+// Package naming lets clients use any spelling of a repository's name. It is the layer between node/internal/api and
+// node/internal/route, so the naming rule in package reponame applies to every request. Start with naming.go.
 //
-// Canonical names, which are the names allowed for new repositories, pass through unchanged. Any
-// other name may belong to a repository created before the rule, and then means that repository. If
-// no repository has the name and none ever can, the name means its composed Unicode form, or is
-// refused. The name's partition knows which case applies. Both answers are final, so they are
-// cached.
+// A canonical name is one that the rule allows for new repositories. Such a name is passed on unchanged. For any other name there
+// are two cases. If a repository was created under that name before the rule existed, the name means that repository. If no
+// repository has the name, and none can ever get it, the name is converted to its composed Unicode form or is refused. The name's
+// partition knows which case applies. Its answer never changes, and is therefore cached.
 //
-// A packet that is passed on under the composed name has its original spelling in sent_as, because
-// its producer may number the packets of each spelling separately.
+// If a packet's repository name is converted, the field sent_as keeps the original spelling. This is needed because a producer may
+// number the packets of each spelling separately.
 package naming
 
 import (

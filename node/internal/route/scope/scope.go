@@ -1,9 +1,9 @@
-// Package scope is the boundary between plain and stored names, on a partition's leader. Above it, in node/internal/api and node/internal/route,
-// a request has plain names, and the context holds its namespace. Below it, in actors, all names are stored names. Start with delivery.go.
+// Package scope converts between plain and stored names, on a partition's leader. A stored name has its namespace's prefix, and a
+// plain name does not. Above this package, in node/internal/api and node/internal/route, a request has plain names, and the context
+// holds its namespace. Below it, in actors, all names are stored names. Start with delivery.go.
 //
-// A plain name that begins like a stored one would reach into another namespace, so it is refused here.
-// Publishing does not pass this package: actors.Frame carries its namespace, because the packets' bytes
-// must stay as they were sent.
+// A plain name that begins with such a prefix is refused, because it would give access to another namespace. Published packets
+// bypass this package, because their bytes must stay as they were sent. Their namespace is in actors.Frame instead.
 package scope
 
 import (

@@ -45,8 +45,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
-// Exporter sends spans in batches. Making a span never waits for the collector: a span that does not fit into
-// the queue is dropped and counted.
+// Exporter sends spans in batches. Recording a span never waits for the collector. If the queue is full, the span is dropped and counted.
 type Exporter struct {
 	settings settings
 	logger   *slog.Logger
@@ -138,7 +137,7 @@ func (e *Exporter) Close() {
 	}
 	defer e.abandon()
 	defer time.AfterFunc(flushTimeout, e.abandon).Stop()
-	// Pass no deadline: Shutdown would return at the deadline, but leave its goroutine running. The timer above aborts the export instead.
+	// Pass no deadline: at a deadline, Shutdown would return but leave its goroutine running. The timer above aborts the export instead.
 	if err := e.provider.Shutdown(context.Background()); err != nil {
 		e.logger.Warn("stop exporting traces", slog.Any("error", err))
 	}

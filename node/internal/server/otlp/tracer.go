@@ -60,8 +60,8 @@ func (t *tracer) Follow(p *wire.Packet) *timing.Packet {
 	return traced(p, traceparent, false)
 }
 
-// Begin may start a new trace for a packet. It does so only while the export queue is less than half full, which leaves room for the spans
-// of running traces. Under overload there are then fewer traces, but they are complete.
+// Begin may start a new trace for a packet. It does so only while the export queue is less than half full, to leave room for the
+// spans of traces that have already begun. Under overload there are then fewer traces, but they are complete.
 func (t *tracer) Begin(p *wire.Packet) *timing.Packet {
 	id := newTraceID()
 	if !t.samples(context.Background(), id) || !t.hasRoom((t.e.settings.queue+1)/2) {
@@ -144,7 +144,7 @@ func isZero(a attribute.KeyValue) bool {
 	return a.Value == attribute.StringValue("") || a.Value == attribute.Int64Value(0) || a.Value == attribute.BoolValue(false)
 }
 
-// rootKey is the context key that makes a root span use given trace and span ids. The packet's traceparent already names these ids.
+// rootKey is the context key for the trace id and span id that a root span must use. The packet's traceparent already has these ids.
 type rootKey struct{}
 
 // idGenerator implements sdktrace.IDGenerator.

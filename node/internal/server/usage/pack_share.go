@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Compression spends CPU time to save disk and network bytes. The fraction of bytes that the node compresses falls while the CPU is nearly
-// saturated and busier than the log writer, and rises otherwise. Under heavy load, the two are therefore equally busy. The network and the
-// followers' disks need no measuring: if they are the bottleneck, the leader's CPU is idle, so the fraction rises anyway.
+// Compression spends CPU time to save disk and network bytes. The node compresses a fraction of the bytes. The fraction falls while the CPU
+// is nearly saturated and busier than the log writer. Otherwise it rises. So under heavy load, the CPU and the log writer are equally busy.
+// The network and the followers' disks are not measured: if they are the bottleneck, the leader's CPU is idle, so the fraction rises anyway.
 const (
 	packInterval = 100 * time.Millisecond
 	packStep     = 1.0 / 8
 	busyCPU      = 0.7
-	// Above this fill ratio of the raft log, disk space matters more than CPU. A backlog is then growing, and a full log must copy it into
-	// the database, which costs more than compressing it.
+	// If the raft log is fuller than this ratio, disk space matters more than CPU. A backlog is then growing. Once the log is full,
+	// the backlog must be copied into the database, which costs more than compression.
 	fullLog = 0.5
 )
 
