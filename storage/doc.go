@@ -1,14 +1,15 @@
-// Package storage and its package raftlog hold a node's durable data in two ordered stores:
+// Package storage and its subpackage raftlog hold a node's durable data in two ordered stores:
 //
 //   - raftlog.Log has the raft logs, hard states and replica records of all raft groups, and the
-//     node's identity and boot counter. Commits that are acknowledged are synced. A payload is
+//     node's identity and boot counter. A commit is synced before it is acknowledged. A payload is
 //     written here once; the state only refers to it.
-//   - State (state.go) has the results of Apply. The raft log is its write-ahead log. Each batch
+//   - State (state.go) has the results of applying the entries. The raft log is the state's write-ahead log. Each batch
 //     contains its applied index, so a crash leaves an earlier, consistent state, and the log is
 //     replayed from there.
 //
-// In this package, "group" means a raft group, "frame" a segment frame, and "manifest" Pebble's
-// manifest. To "drain" a write buffer is to write its records to the KV.
+// In this package, "group" means a raft group, "frame" means one commit in a segment file of the log, and "manifest" means Pebble's
+// manifest. To "drain" a write buffer is to write its records to the key-value store (KV). A payload is "spilled" when it is copied
+// from the log into the state.
 //
 // # Rules for the caller
 //

@@ -97,8 +97,8 @@ func (e *FileError) Error() string { return e.Op + " " + e.Name + ": " + e.Err.E
 
 func (e *FileError) Unwrap() error { return e.Err }
 
-// MaxRemovalStep is the maximum number of bytes to free at a time. A file system delays all writes while it
-// discards freed blocks. On ext4, this size causes a delay of 10 ms.
+// MaxRemovalStep is the maximum number of bytes to free at a time. A file system delays all writes while it discards freed blocks.
+// On ext4, freeing this many bytes causes a delay of 10 ms.
 const MaxRemovalStep = 16 << 20
 
 // ShrinkFile shortens a file by the given number of bytes, and returns the new size. If it returns 0, the caller should

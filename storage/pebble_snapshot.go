@@ -61,12 +61,13 @@ func (s *rangeSnapshot) Close() error {
 	return err
 }
 
-// releaseDelay is the time from closing a snapshot until a flush is forced to delete the files that it kept. The delay lets a busy node
-// flush by itself first, and lets one flush cover several snapshots.
+// After a snapshot is closed, a flush is forced so that its files are deleted. releaseDelay is the time until that flush. The delay
+// lets a busy node flush by itself first, and lets one flush cover several snapshots.
 const releaseDelay = time.Second
 
-// deleteReleasedTables forces a flush, so that Pebble deletes the obsolete table files that only closed snapshots needed. Pebble (2.1.7,
-// EventuallyFileOnlySnapshot.Close) deletes them only after the next flush or compaction, which may never happen on an idle node or a full disk.
+// deleteReleasedTables forces a flush, so that Pebble deletes the obsolete table files of closed snapshots. Pebble (2.1.7,
+// EventuallyFileOnlySnapshot.Close) deletes them only after the next flush or compaction, which may never happen on an idle node or
+// a full disk.
 func (p *pebbleKV) deleteReleasedTables() {
 	p.releaseMu.Lock()
 	defer p.releaseMu.Unlock()

@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	// ReadAheadBytes is the size of the pieces in which a file is read ahead. A piece is small because Linux truncates a
-	// request that exceeds the device's largest transfer, and because a queued write must wait for the whole piece.
+	// ReadAheadBytes is the size of the pieces in which a file is read ahead. A piece is small for two reasons: Linux truncates
+	// requests above the device's largest transfer size, and a queued write must wait for the whole piece.
 	ReadAheadBytes = 256 << 10
-	// readsBeforeReadAhead is the number of reads in a piece after which the whole piece is likely to be needed.
+	// readsBeforeReadAhead is how many reads of one piece trigger read-ahead. After that many, the whole piece is likely to be needed.
 	readsBeforeReadAhead = 3
 	// At most readAheadFactor bytes are read ahead for each byte that a caller reads. One repository's packets are spread over the whole
 	// file. So without this limit, reading a few repositories would request all pieces at once, and fill the disk's queue.
 	readAheadFactor = 4
 	// maxSmallRead is the size of the largest read that can trigger read-ahead. Larger reads are efficient without it.
 	maxSmallRead = ReadAheadBytes / 4
-	// If a file has not been read for readAheadMemory, its pieces may be read ahead again, for example when another consumer group needs them.
+	// After the time readAheadMemory without a read, a file's pieces may be read ahead again, for example for another consumer group.
 	readAheadMemory = time.Minute
 )
 
@@ -28,9 +28,9 @@ const (
 // The kernel's own read-ahead does not help with a backlog: the whole file is read, but lane by lane instead of
 // sequentially.
 //
-// Each piece is requested only once. So even if the page cache drops the pieces before they are used, at most one pass
-// over the file is wasted. The request is only a hint, so a read succeeds even if another part of its piece is damaged.
-// A store has one ReadAhead, which is safe for concurrent use.
+// Each piece is requested only once. So even if the page cache drops the pieces before they are used, the waste is at most one
+// extra read of the file. The request is only a hint, so a read succeeds even if another part of its piece is damaged. A store has
+// one ReadAhead, which is safe for concurrent use.
 type ReadAhead struct {
 	mu     sync.Mutex
 	credit int64 // the number of bytes that may be read ahead now
@@ -65,7 +65,7 @@ func (r *ReadAhead) isDue(f *FilePieces, piece, size int64, n int) bool {
 	return true
 }
 
-// readAheadFS adds read-ahead to Pebble's table files. They hold payloads copied from the log, whose neighbours are often read soon.
+// readAheadFS adds read-ahead to Pebble's table files. They hold payloads from the log, and adjacent payloads are often read together.
 type readAheadFS struct {
 	vfs.FS
 	ahead ReadAhead

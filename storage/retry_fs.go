@@ -16,14 +16,12 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// RetryFS wraps the disk, retries failed reads and opens, and distinguishes a transient error from
-// a lost sector.
+// RetryFS wraps the disk, retries failed attempts to read or open a file, and distinguishes a transient error from a lost sector.
 //
-// If a read keeps failing while the disk can still write and read another file, its bytes are lost:
-// a bad sector, or a checksum failure in btrfs or ZFS. RetryFS returns zeros for each lost block,
-// so that the store's own checksums identify the damaged record and its group. Otherwise every
-// start would fail at the same offset, and stop all other groups too. If the whole disk fails,
-// nothing counts as lost, and the caller gets the error.
+// A read may keep failing although the disk can still write and read another file. The requested bytes then count as lost. The
+// cause is a bad sector, or a checksum failure in btrfs or ZFS. RetryFS returns zeros for each lost block, so that the store's own
+// checksums identify the damaged record and its group. Without the zeros, every start of the node would fail at the same offset,
+// and the undamaged groups could not run either. If the whole disk fails, nothing counts as lost, and the caller gets the error.
 type RetryFS struct {
 	vfs.FS
 	Dir     string // the store's folder, where the probe file is written

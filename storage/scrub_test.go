@@ -136,8 +136,8 @@ func TestScrubOfTheStateWaitsForOlderReaders(t *testing.T) {
 	}
 }
 
-// An old reader keeps a file with deleted data on the disk. Once it is closed, the scrub must finish, even if a newer reader is open and
-// nothing more is written.
+// An old reader keeps a file with deleted data on the disk. Once that reader is closed, the scrub must finish, even if a newer
+// reader is open and nothing more is written.
 func TestScrubOfTheStateEndsWithItsOlderReaders(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _ := stateOn(t, fs)
@@ -156,7 +156,7 @@ func TestScrubOfTheStateEndsWithItsOlderReaders(t *testing.T) {
 	testkit.Equal(t, "found", fmt.Sprint(disktest.FilesWithSecret(t, fs, "state")), "[]")
 }
 
-// A compacted table file must be deleted when its last reader closes. That must need no write, because a full disk allows none.
+// A compacted table file must be deleted when its last reader closes. The deletion must need no write, because the disk may be full.
 func TestCompactedTableLeavesTheDiskAfterItsLastReader(t *testing.T) {
 	fs := vfs.NewMem()
 	s, _ := stateOn(t, fs)

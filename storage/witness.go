@@ -17,14 +17,13 @@ const WitnessFile = "SYNCED"
 // SyncWitness stores a sequence number in a separate file. For the log, it is the number of the last synced frame. For
 // the state, it is the number of the last flushed batch.
 //
-// At startup, a store's own files cannot show whether their end was torn by a power loss, or was
-// complete and damaged later: both end in a wrong checksum. In Pebble's manifest, for example, a
-// damaged record looks like a torn end, and the tables that it lists would silently disappear. With
-// the witness, the loss of durable data is detected.
+// A store's file may end in a wrong checksum for two reasons: a power loss tore the last write, or complete data was damaged later.
+// The store's own files cannot show which happened. In Pebble's manifest, for example, a damaged record looks like a torn end, and
+// the tables that it lists would silently disappear. The witness's number reveals such a loss of durable data.
 //
-// The log writes the file after each sync but does not sync it, which would double the cost. The
-// file is exact after the process was killed. After a power loss it is as old as the kernel's last
-// write-back, and is still a valid lower bound. The state syncs the file, because flushes are rare.
+// The log updates the witness file after each sync. It does not sync the witness file, because that would double the cost. If the
+// process is killed, the number is exact. After a power loss, the number is from the kernel's last write-back, and is still a valid
+// lower bound. The state syncs the file, because flushes are rare.
 type SyncWitness struct {
 	mu   sync.Mutex
 	File vfs.File

@@ -11,11 +11,10 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The log is a sequence of segment files. Each has two copies of its header, followed by frames. A
-// frame is one commit: a descriptor, the chunks of its entries, and a second copy of the
-// descriptor. The descriptor lists the commit's operations; it is stored twice so that a flipped
-// bit in it loses nothing. Chunks are stored once, and each identifies its entry. The byte layouts
-// are in docs/internals/log-format.md.
+// The log is a sequence of segment files. Each file has two copies of its header, followed by frames. A frame is one commit: a
+// descriptor, the chunks of its entries, and a second copy of the descriptor. The descriptor lists the commit's operations. It is
+// stored twice, so that a flipped bit in one copy loses no data. Chunks are stored once, and each identifies its entry. The byte
+// layouts are in docs/internals/log-format.md.
 
 const (
 	segmentMagic      = "wslogseg"

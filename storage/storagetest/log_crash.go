@@ -17,8 +17,8 @@ const crashGroups = 3
 
 var seedsFlag = flag.Uint64("crash.seeds", 0, "the number of seeds for each crash test of the conformance suite; 0 means each test's default")
 
-// crashSeeds returns the number of seeds for a crash test. Race runs use -short and need only a
-// few, because all seeds have the same concurrency.
+// crashSeeds returns the number of seeds for a crash test. Tests with -race use -short. They need only a few seeds, because all
+// seeds have the same concurrency.
 func crashSeeds(byDefault uint64) uint64 {
 	if testing.Short() {
 		return 2

@@ -82,8 +82,8 @@ func Rounds[N int | uint64](n N) N {
 	return max(n/4, 1)
 }
 
-// FlipStep returns the distance between the bytes that a test damages: the argument with -long, about 4 times that by default, and about 12
-// times with -short. Race runs use -short, and gain nothing from these loops, which have only one goroutine.
+// FlipStep returns the distance between the bytes that a test damages. With -long, it is the argument. It is about 4 times larger by default,
+// and 12 times larger with -short. Tests with -race use -short, because these loops have only one goroutine and so cannot reveal a race.
 func FlipStep(step int) int {
 	switch { // odd distances still cover every bit position
 	case *long:

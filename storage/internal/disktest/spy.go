@@ -149,8 +149,8 @@ func Write(t *testing.T, fs vfs.FS, name string, data []byte) {
 	testkit.NoError(t, errors.Join(err, f.Sync(), f.Close(), dir.Sync(), dir.Close()))
 }
 
-// FailNth makes the n-th operation fail with ENOMEM, which does not count as damage. If it is a read, its
-// retries fail too. The returned string is set to the operation's name when it fails.
+// FailNth makes the n-th operation fail with ENOMEM, which does not count as damage. If the operation is a read, its retries fail
+// too. At the failure, the returned string is set to the operation's name.
 func (s *SpyFS) FailNth(n int) *string {
 	failed, retries := new(string), 0
 	s.On(func(op, name string) error {
