@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// commandLineImports restricts the imports of the folders cli, apps and command. From the folders node, actors, cluster and storage,
-// they may import only the packages in this list. If an entry names a file or a folder, only that file or folder may use the import.
+// commandLineImports restricts the imports of the folders cli, apps and command. It lists the only packages in `node`, `actors`,
+// `cluster` and `storage` that they may import. If an entry names a file or a folder, only that file or folder may use the import.
 var commandLineImports = []struct{ prefix, file string }{
 	{"node/internal/cli", "cli"},
 	{"node/internal/apps", "cli"},

@@ -93,8 +93,8 @@ func TestEachEventSendsItsDiff(t *testing.T) {
 	})
 }
 
-// Main has merged a side branch that began before the real merge base. A shallow clone reaches that older commit
-// first, and must not take it for the merge base.
+// The main branch has merged a side branch that began before the real merge base. A shallow clone reaches that older commit first,
+// and must not take it for the merge base.
 func TestMergeBaseBehindAShortcut(t *testing.T) {
 	t.Parallel()
 	r := runner{github, newRelay(t), newForge(t)}

@@ -235,7 +235,7 @@ func (s *started) ends(code int, outcome string, texts ...string) {
 	}
 }
 
-// checkCommandsAreOff checks that GitHub cannot mistake the log for workflow commands (such as ::error::), except for its last line.
+// checkCommandsAreOff checks that GitHub cannot read any line of the log as a workflow command (such as ::error::), except the last line.
 func checkCommandsAreOff(t *testing.T, log string, failed bool) {
 	t.Helper()
 	m := regexp.MustCompile(`(?s)^(?:\+[^\n]*\n)*::stop-commands::([0-9a-f]{32})\n(.*)\n::([0-9a-f]{32})::\n(::error::)?waystation: [^\r\n]+\n$`).FindStringSubmatch(log)

@@ -160,8 +160,8 @@ func TestVerdictOutlastsAnOutage(t *testing.T) {
 	testkit.Equal(t, "runs", w.runs(), 2)
 }
 
-// cachedGo returns a folder with a go command that uses this test's build cache and GOFLAGS. The command drops
-// the argument -trimpath, which would make it compile Go's runtime again.
+// cachedGo returns a folder with a go command that uses this test's build cache and GOFLAGS. The command drops the argument
+// -trimpath, which would otherwise make Go compile its runtime again.
 func cachedGo(t *testing.T) string {
 	dir := t.TempDir()
 	cache := strings.TrimSpace(string(testkit.Must(exec.CommandContext(t.Context(), "go", "env", "GOCACHE").Output())))

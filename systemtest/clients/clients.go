@@ -49,8 +49,8 @@ func (l Language) Main(m *testing.M) {
 	testkit.Main(m)
 }
 
-// announceSkip makes a skipped suite visible, although `go test ./...` hides the output of passing packages. It prints the
-// warning that makes the go command mark the package with "[no tests to run]", and writes the reason straight to the terminal.
+// announceSkip makes a skipped suite visible, although `go test ./...` hides the output of passing packages. It prints a warning,
+// so that the go command marks the package with "[no tests to run]". It also writes the reason straight to the terminal.
 func (l Language) announceSkip(why error) {
 	notice := fmt.Sprintf("SKIPPED: the tests of the %s client: %v\n", l.Name, why)
 	fmt.Print(notice, "testing: warning: no tests to run\n")
@@ -72,8 +72,8 @@ func (l Language) Install(t *testing.T) *clientenv.Env {
 	return env
 }
 
-// skipGenerated is a WalkDir callback that skips generated folders. Listing the other folders is enough to make
-// the go command's test cache depend on their files.
+// skipGenerated is a WalkDir callback that skips generated folders. The walk lists the other folders, so a change to their files
+// invalidates the go command's cached test result.
 func skipGenerated(_ string, entry fs.DirEntry, err error) error {
 	if err == nil && entry.IsDir() && (entry.Name()[0] == '.' || slices.Contains([]string{"node_modules", "dist", "build", "__pycache__"}, entry.Name())) {
 		return fs.SkipDir

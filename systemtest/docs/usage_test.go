@@ -133,9 +133,9 @@ func (u usage) parse(args []string, mention bool) (call, error) {
 
 var synopsisWord = regexp.MustCompile(`\[flags\]|-- CMD \[ARG…\]|--?[a-z][a-z-]*( [A-Z]+)?|[A-Z]+|-`)
 
-// fitsSynopsis reports whether the call has the operands and flags that the command's usage line requires. It turns
-// that line into a regular expression, and matches it against one "x" per operand of the call. In the expression,
-// an operand is "x", a flag that the call has is "()", and any other flag is "(missing)", which never matches.
+// fitsSynopsis reports whether the call has the operands and flags that the command's usage line requires. It turns the usage line
+// into a regular expression. An operand becomes "x". A flag becomes "()" if the call has it, and otherwise "(missing)", which never
+// matches. The text to match has one "x" per operand of the call.
 func (c call) fitsSynopsis(mention bool) bool {
 	pattern := synopsisWord.ReplaceAllStringFunc(c.synopsis, func(word string) string {
 		flag, _, _ := strings.Cut(word, " ")

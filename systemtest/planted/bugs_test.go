@@ -11,7 +11,7 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-// This test fails as soon as a code change causes a planted bug to no longer match the code. `make planted` would notice too, but runs rarely.
+// This test fails as soon as a planted bug no longer matches the source code. `make planted` would notice too, but runs rarely.
 func TestEveryBugStillHasItsCodeAndItsTest(t *testing.T) {
 	t.Chdir("../..")
 	if err := checkPatterns(); err != nil {

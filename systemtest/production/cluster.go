@@ -1,5 +1,5 @@
-// Package production starts production-like clusters for system tests (see docs/internals/testing.md). A cluster has
-// three node processes that require keys and TLS. It has been restarted once, and has a namespace other than "default".
+// Package production starts production-like clusters for system tests (see docs/internals/testing.md). A cluster has three node
+// processes that require keys and TLS. The cluster has been restarted once, and has a namespace other than "default".
 //
 // The nodes are copies of the calling program, so its main function or TestMain must begin with [RunIfNode].
 package production

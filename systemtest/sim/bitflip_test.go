@@ -144,8 +144,8 @@ func (o *oracle) probeForDamage(g *raftGroup, m *repository.Machine) {
 	}
 }
 
-// rememberDurable records which entries a replica has synced, just before the replica is lost. The leader still counts the
-// replica's earlier acknowledgements towards a majority. So such an entry may legitimately be committed after the loss.
+// rememberDurable records which entries a replica has synced, just before the replica is lost. Such an entry may still be committed
+// after the loss, because the leader still counts the replica's earlier acknowledgement.
 func (o *oracle) rememberDurable(n *node, g storage.RaftGroupID) {
 	m, t := n.logModels[g], o.groups[g]
 	if m == nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// The values of settings.Managed. In a managed run, a simulated operator changes namespaces and groups, and sends commands
-// such as purges and seeks (operator_test.go). The leaders apply the changes to their partitions (managedleader_test.go),
-// and oraclemanaged_test.go checks each entry. Such a run needs feature level 8, and most runs use level 10.
+// These are the values of settings.Managed. In a managed run, a simulated operator changes namespaces and groups, and sends
+// commands such as purges and seeks (operator_test.go). The leaders apply the changes to their partitions (managedleader_test.go),
+// and oraclemanaged_test.go checks each raft entry. A managed run needs at least feature level 8; most use level 10.
 const (
 	managedFromStart = 1
 	managedMidRun    = 2 // the run starts at level 7

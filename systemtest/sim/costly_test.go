@@ -34,7 +34,7 @@ type leaseID struct {
 	token repository.Token
 }
 
-// workPlan says what a worker adds to every settlement of one lease, even a stale or repeated one: packets to publish, a cost, a pause.
+// workPlan lists the extras for every settlement of one lease, even a stale or repeated settlement: follow-up packets, a cost, a pause.
 type workPlan struct {
 	next   []nextPacket
 	cost   *uint32
@@ -51,7 +51,7 @@ const (
 	nextProducer      = "a worker"
 )
 
-// costly turns on the features of level 11, such as group limits. It usually chooses two partitions, so that they must share each limit.
+// The costly method turns on the features of level 11, such as group limits. It usually chooses two partitions, which must share each limit.
 func (s settings) costly() settings {
 	r := rand.New(rand.NewPCG(s.Seed, 17))
 	s.Costly, s.LevelInstantMarks, s.Groups, s.WindowMs = 1, 1, oneOf(r, 1, 2, 2, 2), oneOf(r, 1000, 10_000)
@@ -67,7 +67,7 @@ func (s settings) costly() settings {
 // costlyLevel reports whether this run uses the features of level 11, such as group limits, and the partition has reached that level.
 func (d *partitionLeader) costlyLevel() bool { return d.g.w.settings.Costly > 0 && d.levelManaged() }
 
-// isCostly reports whether a group may use limits and superseding. The first group may not if it is created before the run's upgrade.
+// isCostly reports whether a group may use limits and superseding. The first group is excluded if it is created before the upgrade.
 func (w *world) isCostly(id repository.GroupID) bool {
 	return w.settings.Costly > 0 && (id > 1 || w.settings.Managed == managedFromStart)
 }
@@ -114,8 +114,8 @@ func (w *world) newCostlyPacket(g storage.RaftGroupID, repo, sender string, r *r
 	return p
 }
 
-// planWork chooses at random what the settlements of a new lease will add, such as follow-up packets to publish. A follow-up
-// packet gets no follow-ups itself: every group would add its own, and the number of packets would grow without limit.
+// planWork chooses at random what the settlements of a new lease will add, such as follow-up packets to publish. A follow-up packet
+// gets no follow-ups itself. Otherwise every group would add some, and the number of packets would grow without limit.
 func (d *partitionLeader) planWork(h *heldLease) {
 	w, id := d.g.w, leaseID{laneKey{h.group, h.repo}, h.token}
 	if !d.costlyLevel() || w.plans[id] != nil {
@@ -138,7 +138,7 @@ func (w *world) planOf(s *repository.Settle) *workPlan {
 	return w.plans[leaseID{laneKey{s.Group, string(s.Repo)}, s.Token}]
 }
 
-// addPlan adds the lease's planned extras to a settlement. On purpose, it includes follow-ups of packets that the settlement does not cover.
+// addPlan adds the lease's workPlan to a settlement. It deliberately includes follow-ups of packets that the settlement does not cover.
 func (w *world) addPlan(s *repository.Settle) {
 	plan := w.planOf(s)
 	if plan == nil || s.Kind == repository.SettleExpire {
@@ -155,8 +155,8 @@ func (w *world) addPlan(s *repository.Settle) {
 	}
 }
 
-// publishNext adds to the model the follow-up packets that a settlement publishes, but only for packets that were really
-// settled. A later comparison with the stored state detects whether the real code has published too few or too many.
+// publishNext adds a settlement's follow-up packets to the model, but only if their parent packet was really settled. A later
+// comparison with the stored state detects whether the real code has published too few or too many.
 func (e *entryCheck) publishNext(s *repository.Settle, settled []repository.Seq) {
 	for i := range s.Results {
 		x := e.w.planOf(s).next[i]

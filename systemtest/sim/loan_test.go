@@ -9,10 +9,10 @@ import (
 )
 
 // One partition, a group's "home", owns the group's limits and lends parts of them to all partitions. The simulated leaders misbehave on
-// purpose: they lease packets without borrowing first, and borrow and return random amounts. The state machine must still keep the limits.
+// purpose: they lease packets without borrowing first, and borrow and return random amounts. The state machine must still enforce the limits.
 
-// loanMessage is a message between partitions about a group's limits. If the field lend is set, it asks the partition that owns
-// the limits for a part of them. Otherwise it is the answer to such a request, or announces that a worker has paused the group.
+// loanMessage is a message between partitions about a group's limits. If the field lend is set, the message asks to borrow part of the limits
+// from the partition that owns them. Otherwise the message is the answer to such a request, or announces that a worker has paused the group.
 type loanMessage struct {
 	to     storage.RaftGroupID
 	lend   *repository.Lend
@@ -33,7 +33,7 @@ func (w *world) sendLoan(x loanMessage) {
 	w.loans = append(w.loans[max(len(w.loans)+1-maxLoanMessages, 0):], x)
 }
 
-// deliverLoan delivers a message about group limits: to the given node if it believes that it leads, and otherwise to the newest leader.
+// deliverLoan delivers a message about group limits. It goes to the given node if that node acts as leader, or else to the newest leader.
 func (w *world) deliverLoan(at, fate, node int) bool {
 	if at >= len(w.loans) {
 		return false
@@ -72,7 +72,7 @@ func (d *partitionLeader) borrow(x *repository.Borrow, done func(*repository.Res
 	d.submit(func(b *repository.EntryBuilder) { b.AddBorrow(x) }, func(e *entryCheck) { e.learnHold(x.Group, x.Loan.Hold) }, done)
 }
 
-// askHome tells the partition that owns a group's limits how much this partition has borrowed and used. It also
+// askHome sends a message to the owner of a group's limits. The message says how much this partition has borrowed and used. It also
 // asks to borrow enough for the given number of additional packets, each of which has the given cost.
 func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	w := d.g.w
@@ -87,7 +87,7 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	w.sendLoan(loanMessage{to: storage.RaftGroupID(repository.HomeOf(id, w.settings.Groups)) + 1, lend: x})
 }
 
-// giveBack picks groups at random, and returns the unused part of their limits that this partition has borrowed.
+// giveBack picks groups at random. For each, this partition gives up the part of the limits that it has borrowed but not used.
 func (d *partitionLeader) giveBack() {
 	w, m := d.g.w, d.g.part.machine
 	if w.catalog.healing && w.unsettledPacket() == "" {
@@ -134,7 +134,7 @@ func (d *partitionLeader) nextCost(key laneKey) (cost uint32, of repository.Seq)
 	return wire.CostOf(data), next.Seq
 }
 
-// recharge proposes that a lease that is delivered again counts against the group's limits as if it had been granted now.
+// recharge is for a lease that is delivered again. It proposes to charge the lease to the group's limits as if it were granted now.
 func (d *partitionLeader) recharge(l *openLease) {
 	if d.costlyLevel() {
 		d.submit(func(b *repository.EntryBuilder) { b.AddRecharge(l.key.group, []byte(l.key.repo), l.token) }, func(e *entryCheck) { e.recharge(l.key, l.token) }, nil)

@@ -7,17 +7,17 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// The oracle does not model how partitions share a limit. It records each group's grants in all partitions, and
-// checks their sum at every grant. A grant counts for one period of the limit, measured in its own partition's
-// log time. Unless a clock jumps, this is at least one period of real time.
+// The oracle does not model how partitions share a limit. It records the leases that all partitions grant for a group, and checks
+// the total at each new lease. A lease stays in the total for one period of the limit, measured in the log time of the lease's
+// partition. Unless a clock jumps, that period lasts at least one period of real time.
 
-// chargeModel is one use of a group's rate limit and budget: either a lease, or the amount by which a packet exceeded its estimated cost.
+// chargeModel is one charge to a group's rate limit and budget. It is either a lease, or a packet's cost above its estimate.
 type chargeModel struct {
 	partition     storage.RaftGroupID
 	atMs          int64
 	packets, cost uint64
-	// These flags mark use that was added after the lease was granted. It counts only in its own partition's checks,
-	// because the other partitions may have used up their parts of the limit before they heard of it.
+	// These flags mark a charge that was added after the lease was granted. Only the checks of the lease's own partition include such
+	// a charge, because the other partitions may have used up their shares of the limit before they learned of the charge.
 	packetsOwed, costOwed bool
 	lane                  *laneModel // the leased lane; nil if the charge is not for a lease
 	token                 repository.Token
@@ -25,21 +25,21 @@ type chargeModel struct {
 	answered              bool
 }
 
-// After a worker has paused a group, deliveries ramp up slowly until holdAnswers leases have ended as done or dead.
+// After a worker has paused a group, deliveries ramp up slowly. holdAnswers is how many leases must end as done or dead to finish the ramp.
 const holdAnswers = 32
 
 func (e *entryCheck) correctsLimits() bool {
 	return e.m.Config().FeatureLevel >= repository.LevelCombined
 }
 
-// learnResumes ends a pause that a worker has requested, in the model, if the group's new settings show that a user has resumed the group.
+// learnResumes ends a worker's pause of a group in the model, if the group's new settings show that a user has resumed the group.
 func (e *entryCheck) learnResumes(c *repository.GroupConfig) {
 	if e.correctsLimits() {
 		e.learnHold(c.ID, repository.Hold{Resumes: c.Resumes})
 	}
 }
 
-// learnHold records that the partition has heard that a worker paused a group, or that a user resumed it. Resuming ends all earlier pauses.
+// learnHold records that the partition has learned of a worker's pause of a group, or of a user's resume. A resume ends all earlier pauses.
 func (e *entryCheck) learnHold(id repository.GroupID, h repository.Hold) {
 	if g := e.managed.groups[id]; g != nil && h.Resumes >= g.holdResumes {
 		if h.Resumes > g.holdResumes {
@@ -102,7 +102,7 @@ func oneIf(b bool) uint64 {
 	return 0
 }
 
-// discharge corrects a lease's use of the group's limits when a settlement ends the lease, and records any pause that the worker requests.
+// discharge runs when a settlement ends a lease. It corrects the lease's charge to the group's limits, and records any requested pause.
 func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	x.answered = s.Kind == repository.SettleDone || s.Kind == repository.SettleDead
 	if s.Unstarted > 0 && e.correctsLimits() {
@@ -124,7 +124,7 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 	}
 }
 
-// recharge makes a lease count against the limits from now. If it had already stopped counting, it now counts only in its own partition.
+// recharge restarts the period of a lease's charge. If the charge had already expired, only the lease's own partition counts it again.
 func (e *entryCheck) recharge(k laneKey, token repository.Token) {
 	l, c := e.lane(k.group, k.repo), e.consumers[k.group]
 	if x := l.charge; l.token == token && x != nil {

@@ -80,8 +80,8 @@ func (e *entryCheck) mark(x repository.Mark) {
 	e.w.trace("marked %+v", x)
 }
 
-// restartLane applies a seek or a purge to one repository of a group (docs/guides/control.md). A seek always ends the lease, and
-// the blocking or parking that a dead letter has caused. A purge ends a lease or a block only if it removes the packets concerned.
+// restartLane applies a seek or a purge to one repository of a group (docs/guides/control.md). A seek always ends the lease. It
+// also ends any blocking or parking by a dead letter. A purge ends a lease or a block only if it removes the packets concerned.
 func (e *entryCheck) restartLane(k laneKey, seek bool) {
 	l, r := e.lane(k.group, k.repo), e.repos[k.repo]
 	if open := l.openItems(); len(open) > 0 && (seek || l.passes(r, open[0])) {
@@ -95,8 +95,8 @@ func (e *entryCheck) restartLane(k laneKey, seek bool) {
 	}
 }
 
-// moveRedriven updates the model when a purge or seek has moved a packet from the front of a group's queue to the end.
-// Only a dead letter that was queued again under its old sequence may move, and only while a purge or seek is in progress.
+// moveRedriven updates the model when a purge or seek has moved a packet from the front of a group's queue to the end. The packet
+// must be a dead letter that was redriven under its old sequence. It may move only while a purge or seek is in progress.
 func (e *entryCheck) moveRedriven(eff *repository.Effects) {
 	eff.Each(func(kind repository.OpKind, key, value []byte) {
 		if key[2] != tableRedriven || kind != repository.OpSetNew {

@@ -10,9 +10,9 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// The oracle finds the superseded packets in an entry's writes, and checks that superseding them was allowed. It also
-// predicts which packets must be superseded, and which packets each delivery replaces. It predicts nothing for a repository
-// that a background pass (as after a seek) has yet to reach, because the outcome depends on how far that pass is.
+// The oracle finds the superseded packets in the writes of a raft entry, and checks that superseding them was allowed. It also predicts which
+// packets must be superseded, and which packets each delivery replaces. A background scan, such as after a seek, may not have reached a
+// repository yet. The oracle predicts nothing for that repository, because the outcome depends on the scan's progress.
 
 // costlyLane holds the part of a lane's model that only the features of level 11 need, such as superseding and group limits.
 type costlyLane struct {
@@ -45,7 +45,7 @@ type supersession struct {
 	checked        bool
 }
 
-// valueOf returns the packet field that the group setting NewestBy names. A newer packet supersedes older ones with the same value, unless "".
+// valueOf returns the packet field that the group setting NewestBy names. Packets with the same non-empty value can supersede each other.
 func valueOf(newestBy string, p *sentPacket) string {
 	switch newestBy {
 	case "repo":
@@ -78,9 +78,9 @@ func (e *entryCheck) expiresNow(k laneKey, seq repository.Seq) bool {
 	return slices.ContainsFunc(e.expiries, func(y expiry) bool { return y.laneKey == k && y.seq == seq })
 }
 
-// supersede checks and records the packets of one repository that this entry has replaced by newer ones. It
-// skips, for a later call, a packet whose replacement is not yet in the model or has a sequence below the given
-// one. It also skips a leased packet, unless the replacement has ended the lease.
+// supersede checks and records the packets of one repository that this entry has replaced by newer ones. A packet is left for a
+// later call if its replacement is not yet in the model, or if the replacement's sequence is below the given sequence. A leased
+// packet is skipped too, unless the replacement has ended the lease.
 func (e *entryCheck) supersede(k laneKey, from repository.Seq) {
 	for i := range e.supersessions {
 		x := &e.supersessions[i]
@@ -123,7 +123,7 @@ func (e *entryCheck) supersedeByWalk() {
 	}
 }
 
-// supersedeRevoked handles leases that a cancel has ended. Their other packets are no longer leased, so newer packets can now replace them.
+// supersedeRevoked handles leases that a cancel has ended. The other packets of such a lease are now waiting, and can be superseded.
 func (e *entryCheck) supersedeRevoked() {
 	for _, x := range e.res.Revoked {
 		if x.Cause == repository.RevokedByCancel {
@@ -163,8 +163,8 @@ func (e *entryCheck) stopSuperseded(x *supersession) bool {
 	return true
 }
 
-// compareArrival checks that a new packet has replaced the previous packet with the same value of the field that NewestBy names.
-// The check is skipped if the previous packet is no longer waiting, or is leased and the group lets leased packets finish.
+// compareArrival checks that a new packet has replaced the previous packet with the same value (see valueOf). The check is skipped
+// if the previous packet is no longer waiting, or if it is leased in a group that lets leased packets finish.
 func (e *entryCheck) compareArrival(g *consumerModel, p *sentPacket, seq repository.Seq) {
 	k, l, c := laneKey{g.id, p.repo}, e.lane(g.id, p.repo), e.consumers[g.id]
 	value := valueOf(c.NewestBy, p)
@@ -191,8 +191,8 @@ func (e *entryCheck) mayBeSuperseded(k laneKey, seq repository.Seq) bool {
 		(e.w.settings.Combined > 0 || l.blocked != seq && l.inPlace[e.repos[k.repo].bySeq[seq].priority].seq != seq)
 }
 
-// couldStopNewer reports whether a redriven packet that has failed again could hold up newer packets, by
-// blocking or parking them. It is true only for a group that keeps just the newest packets (NewestBy).
+// couldStopNewer reports whether a redriven packet that has failed again could block or park newer packets. It is true only for a
+// group that keeps just the newest packets (NewestBy).
 func (t *groupModel) couldStopNewer(k laneKey, dead repository.Seq) bool {
 	l, r, c := t.lane(k.group, k.repo), t.repos[k.repo], t.consumers[k.group]
 	stops := c.OrderPolicy == repository.OrderBlock

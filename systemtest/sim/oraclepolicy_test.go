@@ -115,8 +115,8 @@ func (e *entryCheck) hasRedriven(g repository.GroupID, p *sentPacket, seq reposi
 	return ok
 }
 
-// checkPolicy checks that a dead letter blocks the repository exactly when the model says so. Below feature level 10, a purge
-// or seek may end the blocking or parking at any time while it is in progress, so the model then follows the real state.
+// checkPolicy checks that a dead letter blocks the repository exactly when the model says so. Below feature level 10, a purge or
+// seek may end the blocking or parking at any point of its progress. In that case the model copies the real state.
 func (e *entryCheck) checkPolicy(k laneKey, l *laneModel, info *repository.LaneInfo) {
 	if len(l.marks) > 0 && info.Blocked == 0 && e.w.settings.LevelInstantMarks == 0 {
 		l.blocked = 0

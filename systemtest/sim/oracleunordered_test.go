@@ -59,8 +59,8 @@ func (e *entryCheck) forget(repo string) {
 	e.w.acted[repoForgotten]++
 }
 
-// leftoverCostly describes a stored record that should have expired by the end of the run, or returns "". It looks for the records
-// of superseding and live output, and for any record of an unordered packet that is neither stored nor a dead letter any more.
+// leftoverCostly describes a stored record that should have expired by the end of the run, or returns "". It looks for records of superseding
+// and of live output. It also looks for records of unordered packets that are gone: no longer stored, and not dead letters.
 func (t *groupModel) leftoverCostly(w *world, g storage.RaftGroupID) string {
 	// The same name exists in two namespaces, and a search for "r" also finds the other namespace's "r". So require that both are gone.
 	gone := slices.DeleteFunc(w.liveRepos(int(g)), func(repo string) bool {

@@ -61,8 +61,8 @@ func (e *entryCheck) withdraw(x *repository.Withdraw, erase bool) {
 	}
 }
 
-// pendingFate reports whether a purge or seek in progress will skip a packet, and whether a seek in progress will
-// restore it. The first result is always false below feature level 10, where a cancel takes no account of a coming skip.
+// pendingFate reports whether a purge or seek in progress will skip a packet, and whether a seek in progress will restore it. The
+// first result is always false below feature level 10, because a cancel there ignores that the packet is about to be skipped.
 func (e *entryCheck) pendingFate(groups []*consumerModel, r *repoModel, seq repository.Seq) (skipped, sought bool) {
 	for _, g := range groups {
 		l := e.lane(g.id, r.bySeq[seq].repo)

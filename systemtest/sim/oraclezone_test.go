@@ -26,8 +26,8 @@ func (w *world) survivesZones(c replica.Conf) bool {
 	return true
 }
 
-// noteSurvival records which raft groups must keep a majority after the loss of any zone. A group must do so once its
-// planned replicas have that property and are all in place. The requirement ends if a later plan lacks the property.
+// noteSurvival records which raft groups must keep a majority after the loss of any zone. The requirement begins once a group's
+// planned replicas would survive such a loss, and are all in place. It ends if a later plan would not survive the loss.
 func (o *oracle) noteSurvival(v *meta.View) {
 	for _, p := range v.Placements {
 		var wanted replica.Conf
@@ -41,8 +41,8 @@ func (o *oracle) noteSurvival(v *meta.View) {
 	}
 }
 
-// unsettledZones describes a badly placed raft group, or returns "". A group is badly placed if losing one zone would stop
-// it although a safer placement exists, or if its leader is outside the most preferred zone. All nodes must be running.
+// unsettledZones describes a badly placed raft group, or returns "". There are two cases: losing one zone would stop the group
+// although a safer placement exists; or the group's leader is outside the most preferred zone. All nodes must be running.
 func (w *world) unsettledZones() string {
 	if w.settings.Zones == 0 {
 		return ""

@@ -86,7 +86,7 @@ func (d drill) allLedIn(zone string) bool {
 	return true
 }
 
-// await runs the cluster until the given zone leads all raft groups, and returns the elapsed time.
+// await runs the cluster until the leaders of all raft groups are in the given zone, and returns the elapsed time.
 func (d drill) await(zone string, limit time.Duration) time.Duration {
 	d.t.Helper()
 	began := d.now

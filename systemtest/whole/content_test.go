@@ -38,8 +38,8 @@ func hashOf(parts ...string) uint32 {
 	return h.Sum32()
 }
 
-// draw returns a pseudo-random number below n, which is always the same for the same purpose, group and packet. For packets that are
-// sent in bulk, the range is 20 times wider. Small numbers select slow handler behaviour, which these many packets must rarely get.
+// draw returns a pseudo-random number below n, which is always the same for the same purpose, group and packet. Small numbers make
+// the handler slow. Packets that are sent in bulk must rarely be slow, so their range is 20 times wider.
 func (p *sentPacket) draw(n uint32, purpose, group string) uint32 {
 	if p.bulk {
 		n *= 20

@@ -13,15 +13,15 @@ import (
 	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
-// This file simulates an operator who purges and seeks a large group, and runs other operations before the purge
-// or seek has reached all lanes. The operator is alone in its namespace and sends one request at a time. So
-// controlModel can predict each answer from the rules in docs/guides/control.md.
+// This file simulates an operator who runs purges and seeks on a large group. Other operations follow before the purge or seek has
+// reached all lanes. The operator is alone in its namespace and sends one request at a time. So controlModel can predict each
+// answer from the rules in docs/guides/control.md.
 
 const (
-	// fillerRepos is the number of extra repositories that slow down a purge or seek, which visits repositories in
-	// the order of their names. They are in the same partition as the tested repository, and sort before it.
+	// fillerRepos is the number of extra repositories that slow down a purge or seek. A purge or seek visits repositories in name
+	// order. The extra repositories are in the same partition as the tested repository, and sort before it.
 	fillerRepos = 3000
-	// episodeTime limits one series of random operations (an episode). Leases last equally long, so that none expires during the series.
+	// episodeTime limits one series of random operations (an episode). A lease has the same duration, so no lease expires during the series.
 	episodeTime = 3 * time.Minute
 )
 

@@ -107,8 +107,8 @@ func (m *controlModel) endDeadLetters(redrive bool, now time.Time) {
 	m.dead = nil
 }
 
-// skipBefore removes the waiting packets that arrived before the given time. It keeps a dead letter that was
-// redriven after that time. That packet moves to the end of the queue if other packets are removed.
+// skipBefore removes the waiting packets that arrived before the given time. The exception is a dead letter that was redriven after
+// that time. Such a packet stays, but moves to the end of the queue if other packets are removed.
 func (m *controlModel) skipBefore(at time.Time, cause string) {
 	n := 0
 	for n < len(m.waiting) && m.waiting[n].arrivedAt.Before(at) {

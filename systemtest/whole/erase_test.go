@@ -26,8 +26,8 @@ func newSecret(rng *rand.Rand) string {
 	return string(b)
 }
 
-// erase erases a packet that contains a secret text: the leased packet if it has one, and otherwise a random
-// one. It checks that no disk still contains the secret, and then ends the current series of operations.
+// erase erases a packet that contains a secret text. It prefers the leased packet, and otherwise picks at random. It checks that no
+// disk still contains the secret, and then ends the current series of operations.
 func (e *pushEpisode) erase() {
 	if e.ended || len(e.erasable) == 0 {
 		return

@@ -53,8 +53,8 @@ func TestBacklogArrivesInLargeLeases(t *testing.T) {
 	}
 }
 
-// The leases of a busy repository grow beyond the group's batch size, even if the worker is not connected to the leader.
-// If a packet fails in the middle of a lease, only that packet is charged an attempt, and no later packet overtakes it.
+// For a busy repository, the number of packets in a lease grows beyond the group's batch size, even if the worker is not connected to the
+// leader. If a packet fails in the middle of a lease, only that packet is charged an attempt, and no later packet overtakes it.
 func TestLeasesOfABusyRepositoryGrow(t *testing.T) {
 	withCluster(t, 3, config.Default().Seed, func(t *testing.T, c *cluster) {
 		const depth, failing = 600, 400

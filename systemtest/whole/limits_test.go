@@ -10,8 +10,8 @@ import (
 	"github.com/waystation/waystation/client"
 )
 
-// A group's limits apply at the moment when a lease is granted (docs/guides/budgets.md). The test cannot see that moment; it knows
-// only an earliest time and the start of the handler call. So a call counts for a time window only if the window contains both times.
+// A group's limits apply at the moment when a lease is granted (docs/guides/budgets.md). The test cannot see that moment; it knows only the
+// earliest possible moment and the start of the handler call. So a call is counted in a time window only if the window contains both times.
 
 // limits holds a group's limits, and the period in which they certainly applied. 0 means no limit.
 type limits struct {
@@ -81,7 +81,7 @@ func (u *randomUser) checkLimits(g *groupLedger, l limits) {
 				packets, cost = packets+1, cost+int(r.packet.realCost())
 				window = append(window, r)
 			}
-			// Count a call as in flight only if its settlement was accepted. Otherwise its lease may have expired before the call ended.
+			// Count a call as in flight only if its settlement was accepted. The lease of any other call may have expired before the call ended.
 			if !r.answered.IsZero() && !r.begun.After(first.begun) && r.ended.After(first.begun) {
 				inFlight++
 			}

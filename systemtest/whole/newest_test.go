@@ -56,8 +56,9 @@ func (w *jsonClient) setNewest(g *groupLedger, n newest) {
 	w.request("POST", "/v1/groups/"+g.name, n.settings(), &struct{}{})
 }
 
-// maySupersede reports whether a packet may replace p. Both must have the same value in the field that the group compares, such as the
-// branch, and the successor must be newer. A packet that a settlement published is as old as its first ancestor. The caller holds g.mu.
+// maySupersede reports whether a packet may replace p. Both must have the same value in the field that the group compares, such as
+// the branch, and the successor must be newer. A follow-up packet has the age of the original packet from which it descends. The
+// caller holds g.mu.
 func (g *groupLedger) maySupersede(successor, p *sentPacket) bool {
 	return successor != nil && successor.root().sequence > p.root().sequence && slices.ContainsFunc(g.settings.newest, func(n newest) bool {
 		return n.valueOf(&p.send) != "" && n.valueOf(&p.send) == n.valueOf(&successor.send)

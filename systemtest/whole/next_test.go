@@ -8,13 +8,13 @@ import (
 	"github.com/waystation/waystation/internal/enum"
 )
 
-// The packets that settlements publish have no ids in these tests, because deduplication would hide it if one was published twice.
-// Instead, their content identifies the lease. A packet that is published twice then has two sequences, and the ledger reports an error.
+// Follow-up packets have no ids in these tests. With ids, deduplication would hide a packet that is published twice. Instead, their
+// content identifies the lease. A packet that is published twice then has two sequences, and the ledger reports an error.
 
 const (
 	stepKind = "deploy"
-	// stepsGroup is a group that receives only the packets that settlements publish, and processes them at the end
-	// of the run. The test thus sees all such packets, even those that the other groups have superseded or dropped.
+	// stepsGroup is a group that receives only follow-up packets, and processes them at the end of the run. The test thus sees all
+	// such packets, even those that the other groups have superseded or dropped.
 	stepsGroup = "g-steps"
 )
 
@@ -54,8 +54,8 @@ func (g *groupLedger) nextSteps(r *handlerCall) (next []client.Packet) {
 	return next
 }
 
-// checkSteps checks the packets that settlements have published. If a packet is done, exactly one settlement must have
-// published all its next packets. If a packet is not done, none of its next packets may exist. The caller holds g.mu.
+// checkSteps checks the follow-up packets. If a packet is done, exactly one settlement must have published all its follow-ups. If a
+// packet is not done, none of its follow-ups may exist. The caller holds g.mu.
 func (u *randomUser) checkSteps(g *groupLedger) {
 	published := map[*sentPacket]int{}
 	for _, r := range g.calls {

@@ -23,8 +23,8 @@ import (
 const (
 	pushDedupWindow = time.Minute
 	pushResultTTL   = 20 * time.Second
-	// questions is the repository name for all unordered packets. Reusing it tests that a packet can be sent again
-	// after the cluster has deleted all records of an earlier packet with the same name and id.
+	// The constant questions is the repository name for all unordered packets. Reusing the name tests that the same name and id can
+	// be sent again after the cluster has deleted all records of the earlier packet.
 	questions = "questions"
 )
 

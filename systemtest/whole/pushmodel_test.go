@@ -20,7 +20,7 @@ type push struct {
 	age       age
 	successor *controlledPacket
 	doneAt    time.Time
-	// returned is set once a seek or a redrive may have queued the packet again. The node may then report its old or its new outcome.
+	// `returned` is set once a seek or a redrive may have queued the packet again. The node may then report the old or the new outcome.
 	returned bool
 }
 
@@ -109,8 +109,8 @@ func (l *pushLane) fail(n newest) bool {
 	return true
 }
 
-// reuse predicts the answer if a packet with p's content, and an id derived from that content, is sent between
-// the given times. It reports whether the node may treat the new packet as a duplicate of p, and whether it must.
+// reuse predicts the node's answer when p's content is sent again between the given times, with an id derived from the content. It
+// reports whether the node may treat the new packet as a duplicate of p, and whether the node must do so.
 func (l *pushLane) reuse(p *controlledPacket, n newest, from, to time.Time) (may, must bool) {
 	later := l.packets[slices.Index(l.packets, p)+1:]
 	followed := !p.send.Unordered && n.valueOf(&p.send) != "" && slices.ContainsFunc(later, func(q *controlledPacket) bool {

@@ -43,8 +43,8 @@ func (e *pushEpisode) work() {
 	}
 }
 
-// makeRoom lets a group continue that a limit has stopped or a worker has paused: it raises the limit a little,
-// or resumes the group. It reports whether the next pull must return a packet.
+// makeRoom lets a stopped group continue. It raises an exhausted limit a little, or resumes the group if a worker has paused it. It
+// reports whether the next pull must return a packet.
 func (e *pushEpisode) makeRoom() bool {
 	cost := e.highestCost()
 	if !e.held && !e.rate.lacks(1) && !e.budget.lacks(cost) || cost == 0 {
@@ -213,8 +213,8 @@ func (e *pushEpisode) workOff() {
 	e.pull(e.newest.debounce + 100*time.Millisecond)
 }
 
-// pushSteadily keeps pushing to one branch faster than the debounce time, and checks that the maximum debounce
-// time still lets a push through. Before each of these pushes, it also pushes to a new branch.
+// pushSteadily pushes to one branch at intervals shorter than the debounce time. It checks that a push is still delivered after the
+// maximum debounce time. Before each of these pushes, it also pushes to a new branch.
 func (e *pushEpisode) pushSteadily() {
 	n := newest{by: byBranch, debounce: 2 * time.Second, debounceMax: 4 * time.Second, stop: e.newest.stop}
 	e.setNewest(n)

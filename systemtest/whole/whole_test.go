@@ -55,8 +55,8 @@ func TestRandomUser(t *testing.T) {
 	}
 }
 
-// watchProgress ends the process if a seed's simulated time stops advancing. A plain timeout is not used,
-// because it would also end seeds that are merely slow on a busy machine.
+// watchProgress ends the process if a seed's simulated time stops advancing. A plain timeout would be wrong, because it would also
+// end runs that are merely slow on a busy machine.
 func watchProgress(ctx context.Context, seed uint64, simulatedSeconds *atomic.Int64) {
 	for {
 		before := simulatedSeconds.Load()

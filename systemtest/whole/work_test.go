@@ -182,8 +182,8 @@ func (w *worker) handle(ctx context.Context, d *client.Delivery) error {
 		w.g.end(r, "retry", nil)
 		return errWork
 	case w.card != nil && choice < 2 && !w.g.plain && ctx.Err() == nil:
-		// After this request to pause the group, the worker releases packets in a busy loop. Delay its network, or the
-		// fake clock would never advance.
+		// After this request to pause the group, the worker releases packets in a busy loop. Delay its network; otherwise the fake
+		// clock would stop.
 		w.card.lagsUntil.Store(time.Now().Add(time.Second).UnixNano())
 		r.hold = []time.Duration{time.Second, 5 * time.Second, 24 * time.Hour}[w.intN(3)]
 		w.g.end(r, "retry", nil)

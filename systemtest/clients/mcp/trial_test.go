@@ -39,8 +39,8 @@ const (
 	nodeKilled      mishap = "at work while a node is killed"
 )
 
-// fault is a planned failure of one agent. It is injected once the agents have taken `due` pieces of work in total. It hits the
-// next agent that takes a piece over the chosen transport: HTTP if overHTTP is set, and otherwise standard input and output.
+// fault is a planned failure of one agent. It is injected once the agents have taken as many pieces of work as the field `due` says. It hits
+// the next agent that takes a piece over the chosen transport: HTTP if overHTTP is set, and otherwise standard input and output.
 type fault struct {
 	mishap
 	overHTTP bool
@@ -172,8 +172,8 @@ func (tr *trial) begin(a *agent, p piece) (hold, mishap) {
 	return h, m
 }
 
-// mustYield reports whether the agent must pause because the next fault is overdue and can only hit an agent with the
-// other transport. Without the pause, this agent might take all remaining work, and the fault would never be injected.
+// mustYield reports whether the agent must pause. It must if the next fault is overdue and needs an agent with the other transport.
+// Without the pause, this agent might take all remaining work, and the fault would never be injected.
 func (tr *trial) mustYield(a *agent) bool {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()

@@ -21,8 +21,8 @@ type hold struct {
 	piece
 	// name identifies the hold. The agent also submits it as the piece's result.
 	name string
-	// The agent certainly had exclusive use of the repository in this period. It begins with the answer to "take".
-	// It ends when the agent's last accepted call began, or at the lease deadline that the node had promised.
+	// The agent certainly had exclusive use of the repository in this period. The period begins with the answer to "take". It ends
+	// when the agent's last accepted call began, or at the lease deadline that the node had promised.
 	from, until time.Time
 	finish      finishState
 }
