@@ -65,7 +65,7 @@ test("a hidden tab asks nothing, and asks at once when it is shown", async (t) =
   const node = await production();
   const page = await open(t, node, "#/", { prepare: (fresh) => fresh.clock.install() });
   await see(page, "Oldest waiting");
-  // Fake a hidden tab, because a headless browser hides no tabs. Count requests inside the page, so that earlier ones do not count.
+  // Fake a hidden tab, because a headless browser hides no tabs. Count requests inside the page, to exclude those sent before hiding.
   const setHidden = (hidden: boolean) =>
     page.evaluate((value) => {
       const send = window.fetch.bind(window);

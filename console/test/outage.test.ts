@@ -14,7 +14,7 @@ test("without a majority no page takes unknown for none, and after a restart of 
   await Promise.all(node.peers.map((peer) => peer.kill()));
   await see(page, "did not answer: 0, 1, 2");
   for (const label of ["Waiting", "Dead letters", "Oldest packet"]) await see(figure(page, label), "unknown");
-  // With two of three nodes down, listing groups fails. Fake the partial list that a larger cluster gives if only some partitions fail.
+  // With two of three nodes down, no group list is available. Fake the partial list that a larger cluster returns if some partitions fail.
   const { group, unanswered } = await node.api<{ group: object; unanswered: number[] }>("GET", "/v1/groups/ci/history");
   await page.route("**/v1/groups?*", (route) => route.fulfill({ json: { groups: [group], unanswered } }));
   for (const [link, shown, wrong] of [

@@ -68,7 +68,7 @@ interface PagerProps {
 
 /** Pagination links. The API's cursors only go forward, so users return to the previous page with the browser's Back button. */
 export function Pager({ cursor, next, rows, link }: PagerProps) {
-  // Go to the first page if the list has shrunk and ends before this one. An empty page would suggest that the whole list is empty.
+  // If the list has shrunk and ends before this page, go to the first page. Otherwise the whole list would seem to be empty.
   const pastTheEnd = Boolean(cursor) && !next && rows === 0;
   useEffect(() => {
     if (pastTheEnd) navigate(link(""), { replace: true });

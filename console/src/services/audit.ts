@@ -4,7 +4,7 @@ export type AuditRecord = Schemas["AuditRecord"];
 
 const maxSteps = 5;
 
-/** Returns a page of audit records, newest first. A filtered query can produce empty pages, so it tries a few pages to find records. */
+/** Returns a page of audit records, newest first. With a filter, a page can be empty. The function then tries a few more pages. */
 export async function listAudit(query: Query<"ListAudit">, signal: AbortSignal) {
   for (let step = 1, { cursor } = query; ; step++) {
     const page = await call("ListAudit", { query: { ...query, cursor, newest_first: true }, signal });

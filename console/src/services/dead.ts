@@ -49,7 +49,7 @@ export function countStep(group: string, filter: Filter): Step<Tally> {
 
 export type Action = "redrive" | "discard" | "export";
 
-/** Returns the time of the newest dead letter. A filter that ends there skips packets that are retried meanwhile and fail again. */
+/** Returns the time of the newest dead letter. Use it as a filter's end, to exclude packets that are redriven and then fail again. */
 function untilOf(letters: Letter[]): string | undefined {
   return letters.toSorted((a, b) => Date.parse(b.at ?? "") - Date.parse(a.at ?? ""))[0]?.at;
 }

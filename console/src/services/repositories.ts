@@ -13,7 +13,7 @@ export interface PacketRef {
   sequence: string;
 }
 
-/** Reads a page of a group's packets. Without a start sequence, the page has the packet `wanted`, or else the group's next packet. */
+/** Reads a page of a group's packets. If `from` is empty, the page contains the packet `wanted`, or by default the next packet. */
 export async function readLane(repo: string, group: string, from: string, wanted: string, signal: AbortSignal): Promise<Lane> {
   const read = (first: string) => call("ReadLane", { query: { repo, group, from: first, limit: 30 }, signal });
   const lane = await read(from);

@@ -18,7 +18,7 @@ const disabledFeatures = [
   "WebUIOmniboxPopup,WebUIOmniboxAimPopup",
   // Start no renderer process in advance, and keep a tab's frame when it reloads.
   "SpareRendererForSitePerProcess,RenderDocument",
-  // Chromium uses this list instead of Playwright's own. So also disable the features that send requests or disturb tests.
+  // This list replaces Playwright's list of disabled features. So it must also name the features that send requests or disturb tests.
   "AimEnabled,MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PreconnectToSearch,HttpsUpgrades,HttpsFirstBalancedModeAutoEnable",
   "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,LensOverlay,PaintHolding,ThirdPartyStoragePartitioning",
 ];
@@ -54,7 +54,7 @@ interface OpenOptions extends BrowserContextOptions {
   prepare?: (page: Page) => Promise<unknown>;
 }
 
-/** Tabs that earlier tests have left, and the key that each is signed in with. A reload costs far less CPU time than a new profile. */
+/** Idle tabs from earlier tests, each with the key used to sign in. Reloading a tab costs far less CPU time than a new profile. */
 const idleTabs: { page: Page; key: string }[] = [];
 
 async function newTab(settings: BrowserContextOptions): Promise<Page> {
@@ -80,9 +80,9 @@ export function setHidden(page: Page, hidden: boolean): Promise<void> {
 }
 
 /**
- * Loads the console at a link such as "#/groups". The test fails at its end if the page has logged an error, broken the
- * content security policy, opened an alert, or asked another origin for something. On the shared cluster, it reuses an
- * earlier test's tab. Any option other than a key gets a new browser profile.
+ * Loads the console at a link such as "#/groups". The test fails at its end if the page has logged an error, violated the content
+ * security policy, opened an alert, or sent a request to another origin. On the shared cluster, this function reuses an earlier
+ * test's tab. If any option other than `key` is set, it creates a new browser profile instead.
  */
 export async function open(
   t: TestContext,
@@ -137,7 +137,7 @@ function watch(page: Page, base: string): string[] {
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(`exception: ${error.stack ?? error.message}`));
   page.on("console", (message) => {
-    // Ignore Chromium's log of refused calls, because the console handles them. Content security policy violations still count.
+    // Ignore log messages about refused calls, because the console handles those calls. Still report violations of the security policy.
     const refusedCall =
       message.location().url.startsWith(`${base}v1/`) && /^Failed to load resource(?!.*status of 500)/.test(message.text());
     if (message.type() === "error" && !refusedCall) problems.push(`console: ${message.text()} ${message.location().url}`);

@@ -1,4 +1,4 @@
-// Malicious inputs that the console must show as plain text. Executing one violates the security policy, which fails the test.
+// Malicious inputs that the console must show as plain text. If the page runs one, it violates the security policy, and the test fails.
 
 export const markup = `<img src=x onerror=alert(1)><script>alert(2)</script>"'&amp;`;
 export const shell = "$(touch pwned) `id` ; it's \\ !*";

@@ -8,8 +8,8 @@ let shared: Promise<[TestNode, ...TestNode[]]> | undefined;
 let tests = 0;
 
 /**
- * Creates a new namespace in the shared cluster, and returns one of its nodes. The cluster has three nodes, uses keys and TLS,
- * and has been restarted. Tests use it one at a time, and need not restart the nodes that they kill.
+ * Creates a new namespace in the shared cluster, and returns one of the cluster's three nodes. The cluster uses keys and TLS, and has
+ * been restarted. Only one test uses the cluster at a time. A test need not restart the nodes that it kills.
  */
 export async function production(): Promise<TestNode> {
   const [node] = await (shared ??= startCluster(3, secured).then(async (nodes) => {

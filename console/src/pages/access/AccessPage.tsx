@@ -14,7 +14,7 @@ export function AccessPage(params: Params<typeof accessRoute>) {
   const tabs = [
     { tab: "namespaces", label: "Namespaces", View: Namespaces, allowed: can("ListNamespaces") },
     { tab: "limits", label: "Limits", View: LimitsTab, allowed: can("GetNamespace") },
-    // A viewer without a key may read the audit log where keys are optional. Show that viewer this tab too: it explains how to sign in.
+    // If keys are optional, a viewer without a key may read the audit log. Also show that viewer the Keys tab, which explains the sign-in.
     { tab: "keys", label: "Keys", View: Keys, allowed: can("ListKeys") || can("ListAudit") },
     { tab: "schedules", label: "Schedules", View: Schedules, allowed: can("ListSchedules") },
     { tab: "audit", label: "Audit", View: Audit, allowed: can("ListAudit") },

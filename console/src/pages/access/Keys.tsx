@@ -29,7 +29,7 @@ export function Keys(props: ListProps) {
 
 function KeyList({ q, cluster, cursor }: ListProps) {
   const namespace = cluster ? "" : currentNamespace();
-  // Do not poll. Listing keys counts against the same rate limit as administrative changes, so polling could block those.
+  // Do not poll. ListKeys shares a rate limit with administrative changes, so a poll could block those changes.
   const query = { prefix: q.trim().toLowerCase(), cursor, limit: pageSize };
   const poll = usePoll((signal) => listKeys(namespace, query, signal), [namespace, q, cursor], Infinity);
   const actions = (

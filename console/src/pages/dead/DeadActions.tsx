@@ -34,7 +34,7 @@ interface Props {
   action: Action;
   group: string;
   scope: Scope;
-  /** The number of matching dead letters, if already counted. The filter must then end at the time of that count. */
+  /** The number of matching dead letters, if already counted. If it is set, the filter's `until` must be the time of the count. */
   counted?: number;
 }
 
@@ -112,7 +112,7 @@ function DeadDialog({ action, group, scope: asked, counted = asked.letters?.leng
   );
 }
 
-/** Runs an action in steps, until the user stops it or the dialog closes. A running step always finishes, so the count is exact. */
+/** Runs an action in steps, until the user stops it or the dialog closes. A started step always finishes, so `handled` is exact. */
 function useRun(action: Action, group: string, scope: Scope) {
   const [progress, setProgress] = useState({ handled: 0, running: false });
   const latest = useRef<AbortController>(undefined);

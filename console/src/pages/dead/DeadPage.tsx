@@ -165,7 +165,7 @@ function ErrorGroups({ group, filter, tally, finished }: { group: string; filter
           {
             title: "Actions",
             kind: "actions",
-            // Do not pass the row's count to the dialog. With very many different errors, some dead letters are missing from the rows.
+            // Do not pass the row's count to the dialog. That count may be too low if the group has very many different errors.
             cell: ({ id, pattern, reason }) => (
               <DeadButton
                 action="redrive"

@@ -55,7 +55,7 @@ export function outlookOf({ flow, counts, paused, partial }: Group): Outlook {
 
 const minuteMs = 60_000;
 
-/** Returns the charts' curves, with one value or null per minute. The forecast starts at the last measured value, so that they join. */
+/** Returns the charts' curves, with one value or null per minute. The forecast's curve starts where the measured curve ends. */
 export function curvesOf({ minutes, forecast }: Pick<GroupHistory, "minutes" | "forecast">) {
   const byTime = <T extends { at?: string }>(points: T[]) => new Map(points.map((point) => [Date.parse(point.at ?? ""), point]));
   const [past, future] = [byTime(minutes), byTime(forecast)];

@@ -18,7 +18,7 @@ import { Why } from "./Why";
 
 const laneLifetimeMs = 10_000;
 
-/** Polls one group's packets of a repository. That read is expensive, so it is cached briefly while the repository is unchanged. */
+/** Polls a repository's packets for one group. The read is expensive, so it is cached briefly while the repository is unchanged. */
 function useLane({ repo, group, from, packet }: Params<typeof repositoryRoute>, about: Repository) {
   // These values are in a ref and not among the poll's inputs, because changing an input would clear the displayed packets.
   const latest = useRef({ packet, about });
