@@ -49,8 +49,8 @@ func (r *reviewer) review(ctx context.Context, d *client.Delivery) error {
 	return r.modelJudge.Settle(ctx, d, began, failure)
 }
 
-// prompt builds a prompt with the diff of this push and of the older, unreviewed pushes that it replaces. The packet's
-// cost is the number of tokens that are reserved for the review, so the diff is truncated to fit that number.
+// prompt builds a prompt that contains a diff. The diff covers this push and any older, unreviewed pushes that this push replaces.
+// The packet's cost is the number of tokens that are reserved for the review, so the diff is truncated to fit that number.
 func (r *reviewer) prompt(ctx context.Context, d *client.Delivery) (string, error) {
 	base, head := cmp.Or(d.SupersededMetadata["before"], d.Metadata["before"]), d.Metadata["after"]
 	question := fmt.Sprintf("Review the change to %s, branch %s, from %s to %s. Be brief.\n\n", d.RepoID, d.Metadata["branch"], base, head)

@@ -16,8 +16,8 @@ import (
 type Options struct {
 	Mode        os.FileMode
 	IgnoreUmask bool
-	// Temp is the temporary file's path; the default is a new name in the target's folder. A fixed name suits a single
-	// writer, because the next write replaces a temporary file left by a crash.
+	// Temp is the temporary file's path; the default is a new name in the target's folder. If there is only one writer, set a fixed
+	// name. When a crash leaves the temporary file behind, the next write then replaces that file.
 	Temp      string
 	Exclusive bool // makes the write fail if the temporary file already exists
 	// NoSync skips all syncs, so the file may not survive a power loss. NoDirSync skips only the folder's sync.

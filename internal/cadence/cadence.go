@@ -1,8 +1,7 @@
-// Package cadence makes the periodic loops of a process wake at the same moments. An idle process's
-// cost depends on how often it wakes, not on what its loops do, so a dozen loops that wake together
-// cost little more than one.
+// Package cadence makes the periodic loops of a process wake at the same moments. The CPU use of an idle process depends on how often
+// the process wakes, not on what its loops do. So if a dozen loops wake together, they cost little more than one loop.
 //
-// wait.go has cancellable waits for such loops and for retries.
+// wait.go has functions that wait and can be canceled. They are meant for such loops and for retries.
 package cadence
 
 import "time"

@@ -19,7 +19,7 @@ func Wait(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// SleepOrWake sleeps for the given duration, or until the wake channel (which may be nil) delivers. It returns false if ctx ends first.
+// SleepOrWake sleeps for the given duration, or until it receives from the channel, which may be nil. It returns false if ctx ends first.
 func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -32,7 +32,7 @@ func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) boo
 	return true
 }
 
-// Next sleeps until the clock reaches a multiple of the period, or until the wake channel delivers. It returns false if ctx ends first.
+// Next sleeps until the clock reaches a multiple of the period, or until it receives from the channel. It returns false if ctx ends first.
 func Next(ctx context.Context, period time.Duration, wake <-chan struct{}) bool {
 	return SleepOrWake(ctx, Until(time.Now(), period), wake)
 }

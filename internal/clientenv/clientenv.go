@@ -20,7 +20,7 @@ var ErrMissing = errors.New("no usable interpreter")
 type Env struct {
 	// Root is the path of the checkout, and Dir is the path of the client's folder. Both paths are absolute.
 	Root, Dir string
-	// Interpreter is the path of Node.js, or of the virtual environment's Python. The file may not exist before Install.
+	// Interpreter is the path of Node.js, or of the virtual environment's Python. The file might be missing until Install has run.
 	Interpreter string
 
 	steps []step

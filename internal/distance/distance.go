@@ -10,7 +10,7 @@ const (
 	// maxRoundTrip exceeds the round trip between any two places on earth. A longer measurement comes from a stall,
 	// which must not delay the detection of failures.
 	maxRoundTrip = 500 * time.Millisecond
-	// spareRoundTrips is enough time to open a TLS connection, or for TCP to send a segment three times.
+	// spareRoundTrips is how many round trips Allow adds. They suffice to open a TLS connection, or for TCP to send a segment three times.
 	spareRoundTrips = 4
 )
 

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxPatternBytes limits a pattern. Long errors are stored truncated, at a word that depends on the lengths of the
-	// numbers in them. A pattern must end well before that point, or errors of the same kind would get different patterns.
+	// maxPatternBytes limits a pattern's length. A long error is truncated when it is stored, and longer numbers leave room for fewer
+	// words. A pattern must end well before the truncation. Otherwise errors of the same kind would get different patterns.
 	maxPatternBytes = 240
 	// A word that has only the letters a to f counts as an id, such as a commit hash, if it is at least minHexIDBytes long.
 	minHexIDBytes = 7

@@ -1,6 +1,5 @@
-// Package freeport finds loopback ports for tests, the load test and the demo. The ports stay free until they are
-// used, and while a node restarts. Listening on port 0 would not guarantee that, because any outgoing connection may
-// take such a port once it is closed.
+// Package freeport finds loopback ports for tests, the load test and the demo. Each port stays free until it is used, and also while its
+// node restarts. A port found by listening on port 0 lacks this guarantee: once it is closed, any outgoing connection may take it.
 package freeport
 
 import (

@@ -1,6 +1,5 @@
-// Package host tunes a server process with the operating system's help: fewer wake-ups
-// (slack_linux.go) and large memory pages (pages_linux.go). Without them a process works the same
-// but uses more CPU. The package also reads the process's CPU time and file limit, a
-// disk's free space (disk_linux.go), and the limits and use of resources (system.go, cgroup.go). It
-// can re-execute the program, handles SIGHUP (hangup.go), and recognises a terminal.
+// Package host has a server process's functions that depend on the operating system. Two of them only save CPU time: slack_linux.go
+// reduces wake-ups, and pages_linux.go asks for large memory pages. Other functions read the process's CPU time and file limit, a disk's
+// free space (disk_linux.go), and resource limits and usage (system.go, cgroup.go). The package can also re-execute the program, handle
+// SIGHUP (hangup.go), and recognise a terminal.
 package host

@@ -1,6 +1,6 @@
-// Package invariant breaks rules of docs/internals/replication.md on purpose, one at a time, to show that the simulator
-// detects each violation. The bugs need the build tag "planted", which no released binary has. Without that tag,
-// [Broken] is always false, and the compiler removes the code that it guards. This file lists the bugs.
+// Package invariant defines deliberate bugs, to show that the simulator detects each of them. Each bug breaks a rule of
+// docs/internals/replication.md. One bug is active at a time. The bugs need the build tag "planted", which no released binary has. Without
+// that tag, [Broken] is always false, and the compiler removes the code of the bugs. This file lists the bugs.
 package invariant
 
 // Bug names a deliberate violation of one rule.
@@ -36,6 +36,6 @@ const (
 	SeekNotHeld Bug = "seek-not-held"
 	// CancelKeepsLease removes a leased packet without revoking the lease.
 	CancelKeepsLease Bug = "cancel-keeps-lease"
-	// MarkLeavesLane is a bug in which a seek or purge ends a repository's lease or blocked state only later, in the background.
+	// MarkLeavesLane is a bug in a seek or purge: the repository stays leased or blocked until background work clears that state.
 	MarkLeavesLane Bug = "mark-leaves-lane"
 )

@@ -2,7 +2,7 @@ package metric
 
 import "time"
 
-// Counts are the buckets of a [Durations]. Unlike percentiles, the buckets of several nodes can be added.
+// Counts holds the buckets of a [Durations] histogram. The buckets of several nodes can be summed, which is not true of percentiles.
 type Counts [durationBuckets + 1]uint64
 
 // Counts returns the buckets as they are now.

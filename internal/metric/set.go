@@ -1,6 +1,6 @@
-// Package metric declares and registers Prometheus metrics (set.go). It also has the collectors that
-// the library lacks: metrics that are read together at each scrape (family.go), a histogram of
-// durations that is updated in batches (durations.go), and metrics by consumer group (vec.go).
+// Package metric declares and registers Prometheus metrics (set.go). It also has three collectors that the Prometheus library lacks.
+// family.go reads several metrics together at each scrape. durations.go has a histogram that is updated in batches. vec.go has metrics by
+// consumer group.
 package metric
 
 import (

@@ -13,9 +13,9 @@ import (
 // errSilent ends calls to a node that has stopped answering. Its text begins like gRPC's connection errors, so that callers treat it as one.
 var errSilent = status.Error(codes.Unavailable, "connection error: the node has stopped answering, while other nodes answer")
 
-// DialOptions starts watching addr, and returns gRPC options for connecting to it. With these options, calls
-// fail with codes.Unavailable while the node does not answer and other nodes do. Such a failed call may still
-// have taken effect. The options must precede other interceptors that make calls.
+// DialOptions starts to watch the node at addr, and returns gRPC options for connecting to it. If that node stops answering while other
+// nodes still answer, the options make its calls fail with codes.Unavailable. Such a failed call may still have taken effect. Place the
+// options before any other interceptor that makes calls.
 func (m *Monitor) DialOptions(addr string) []grpc.DialOption {
 	m.Add(addr)
 	m.mu.Lock()

@@ -1,16 +1,16 @@
-// Package nearby tells a client which nodes are near, and ends its calls to a node that has fallen silent. The Go
-// client and the command line use it.
+// Package nearby tells a client which nodes are near. It also aborts the client's calls to a node that has stopped answering. The Go
+// client and the command line use this package.
 //
-// A [Monitor] probes nodes with gRPC's health check, which needs no key and which all versions answer. A node's round trip is its
-// shortest response time. After the first measurements, the monitor probes only nodes that are in use or have failed.
-// When a probe is overdue, it probes all other nodes too.
+// A [Monitor] probes nodes with gRPC's health check. That check needs no key, and nodes of all versions answer it. A node's round trip is
+// its shortest response time. After the first measurements, the monitor probes only nodes that are in use or have failed. When a probe is
+// overdue, the monitor probes all other nodes too.
 //
-// Behind a cut link, a connection hangs without an error. A node therefore counts as silent when it
-// answers neither its calls nor a probe for about a second, while another node does answer. If no node
-// answers, the fault may be in the client's own network, and switching nodes would not help.
+// If a network link fails, a connection hangs without an error. So the monitor declares a node silent after about a second without an
+// answer to any call or probe. It does so only if another node still answers. If no node answers, the fault may be in the client's own
+// network, and a switch to another node would not help.
 //
-// gRPC's keepalive cannot do this, because it pings at most every 10 s. A probe on the calls' own connection would
-// wait behind megabytes of packets, so each node's probes have a connection of their own.
+// gRPC's keepalive is too slow for this purpose, because it pings at most every 10 s. The probes use a separate connection to each node.
+// Otherwise a probe would wait behind megabytes of packets.
 package nearby
 
 import (
@@ -26,10 +26,10 @@ import (
 const (
 	// A node counts as near if its round trip is at most 1.5 times the shortest round trip, plus margin.
 	margin = 5 * time.Millisecond
-	// Grace is how long to wait for the other nodes after the first answer. Slower nodes are assumed to be far or down.
+	// Grace is how long to wait for the other nodes after the first node has answered a probe. Slower nodes are assumed to be far or down.
 	Grace = 25 * time.Millisecond
-	// avoidTime is how long a node is avoided after it has failed a call. A node that is cut off from its cluster needs
-	// this long to report the problem in its health check.
+	// avoidTime is how long a node is avoided after a call to it has failed. If the node is cut off from its cluster, its health check
+	// reports the problem only after this time.
 	avoidTime = 5 * time.Second
 	// maxNodes limits the addresses that are probed.
 	maxNodes = 64
@@ -61,8 +61,8 @@ func New(given []string, dial func(addr string) []grpc.DialOption) *Monitor {
 	return m
 }
 
-// Add adds an address that a node has advertised. In the client's network, that address may lead to another
-// cluster. It is therefore picked only if no address that was passed to Trust is healthy.
+// Add adds an address that a node has advertised. In the client's network, that address may lead to another cluster. So Pick chooses
+// it only if all trusted addresses (see Trust) are unhealthy.
 func (m *Monitor) Add(addr string) { m.add(addr, false) }
 
 // Trust adds an address that is known to belong to the cluster.
@@ -122,7 +122,7 @@ func (m *Monitor) Await(ctx context.Context, usual string) {
 	}
 }
 
-// pendingMeasurement returns a channel that signals the next probe result, and how long to wait for it. 0 or less means not to wait.
+// pendingMeasurement returns a channel that signals the next probe result, and a timeout. If the timeout is 0 or less, do not wait.
 func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -138,8 +138,8 @@ func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wai
 	return m.changed, time.Until(m.firstAnswer.Add(Grace))
 }
 
-// Pick returns the given address if its node is healthy and near, and otherwise the address of another healthy, near node.
-// Different arguments are spread over the near nodes. If no node is healthy, Pick returns a node that at least answers probes.
+// Pick returns the given address if its node is healthy and near. Otherwise it returns a healthy, near node as a substitute. Different
+// addresses get different substitutes where possible. If no node is healthy, Pick returns a node that at least answers probes.
 func (m *Monitor) Pick(usual string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -180,8 +180,8 @@ func (m *Monitor) near(now time.Time) (near []*node, limit time.Duration) {
 
 func nearLimit(shortest time.Duration) time.Duration { return shortest*3/2 + margin }
 
-// ShouldLeave reports whether a long-lived stream to addr should move to another node. It is true if the node at addr
-// is not ready or is clearly farther away than the nearest node, and a healthy node is known to belong to the cluster.
+// ShouldLeave reports whether a long-lived stream to addr should move to another node. The stream should move if its node is not ready,
+// or is clearly farther away than the nearest node. It stays unless some healthy node is known to belong to the cluster.
 func (m *Monitor) ShouldLeave(addr string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -227,8 +227,8 @@ func (m *Monitor) RoundTrip(addr string) time.Duration {
 	return 0
 }
 
-// Silences counts how often the node at addr has stopped answering. When the count rises, replace older
-// connections to the node: a router may have dropped their state, and TCP retransmits only after a long back-off.
+// Silences returns how often the node at addr has stopped answering. When this number rises, replace the older connections to the node.
+// A router may have forgotten those connections, and TCP retransmits only after a long back-off.
 func (m *Monitor) Silences(addr string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

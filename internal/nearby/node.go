@@ -94,8 +94,8 @@ func (n *node) overdue() bool { return n.waited >= 2*tick+2*n.expectedRoundTrip(
 // limit allows TCP to send the probe three times.
 func (n *node) outOfPatience() bool { return n.waited >= 900*time.Millisecond+4*n.expectedRoundTrip() }
 
-// onTick records the activity of the node's calls, and reports whether the node should be probed now. A node whose
-// round trip exceeds the given limit is measured more times.
+// onTick records whether calls to the node are active, and reports whether the node should be probed now. If the node's round trip
+// exceeds the given limit, the node gets additional probes.
 func (n *node) onTick(now time.Time, limit time.Duration) (due bool) {
 	sent, heard, open := n.sent.Swap(false), n.heard.Swap(false), n.openCalls.Load() > 0
 	n.active = n.active || sent || heard

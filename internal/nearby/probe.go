@@ -49,9 +49,9 @@ func (m *Monitor) onTick() {
 	}
 }
 
-// findWitness aborts the calls to n if n has stopped answering while another node still answers. The other node's answer
-// counts only if its probe began after the probe of n, because congestion on the client's own link delays all probes equally.
-// Until then, findWitness probes all other nodes at once, so that it quickly finds a working node even if several have failed.
+// findWitness aborts the calls to n if n has stopped answering while another node (the witness) still answers. The witness's probe must
+// have begun after the probe of n, because congestion on the client's own link delays all probes equally. As long as there is no
+// witness, findWitness probes all other nodes at once. This finds a working node quickly, even if several nodes have failed.
 func (m *Monitor) findWitness(n *node, now time.Time) {
 	answered := func(o *node) bool { return o.answeredAt.After(n.waitingSince) && !o.overdue() }
 	if n.outOfPatience() && slices.ContainsFunc(m.nodes, answered) {

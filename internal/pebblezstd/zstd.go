@@ -1,6 +1,6 @@
-// Package zstd replaces github.com/DataDog/zstd in builds from a checkout, because that library's C code takes about a
-// minute to compile. It has Go versions of the functions that Pebble imports. They are not tuned, because a node uses
-// Snappy and never calls them. docs/internals/releasing.md has the alternatives.
+// Package zstd replaces github.com/DataDog/zstd in builds from a checkout, because that library's C code takes about a minute to compile.
+// This package has Go versions of the functions that Pebble imports. They are not optimized, because a node compresses with Snappy and
+// never calls them. docs/internals/releasing.md discusses the alternatives to this package.
 package zstd
 
 import "github.com/klauspost/compress/zstd"

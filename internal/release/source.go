@@ -120,7 +120,7 @@ func (s *source) binary(ctx context.Context, t target) (b binary, err error) {
 }
 
 // notices returns the licences of the Go library, of all modules in a binary, and of the console's libraries.
-// Most of them require that a binary is distributed with their text.
+// Most of these licences require that their text is distributed with the binary.
 func (s *source) notices(ctx context.Context, t target, info *buildinfo.BuildInfo) (string, error) {
 	args := []string{"go", "list", "-m", "-f", "{{.Path}} {{.Version}}\t{{.Dir}}"}
 	for _, m := range info.Deps {

@@ -11,7 +11,7 @@ const wordPart = `'[^']*'|\\.|[^'\\ \x60]`
 
 var (
 	words = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:` + wordPart + `)+`) })
-	// hints matches suggested commands in backquotes. It also matches double-quoted text, so that backquotes in a user's text are skipped.
+	// This pattern matches suggested commands in backquotes. It also matches double-quoted text, to skip backquotes in a user's text.
 	hints = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\x60(?:waystation )?` +
 			`(?:agent|call|cancel|dead|erase|git (?:install|backfill)|group|key (?:create|list|revoke|rotate|set)|mcp|mirror|repos?|result|schedule|search|send|slow|tail|work|workers)` +

@@ -7,12 +7,11 @@ import (
 	"testing/synctest"
 )
 
-// Bubble runs f in a new bubble. Tests call it instead of [synctest.Test].
+// Bubble runs f in a new synctest bubble. Tests call it instead of [synctest.Test], to avoid a crash in Go 1.26.
 //
-// In Go 1.26 all timers of a bubble share one context of the race detector. Two timers that fire
-// on two threads at once corrupt it, and the process crashes inside the detector (see
-// runtime.(*timer).unlockAndRun). So under the detector the process uses one thread while any
-// bubble runs. The detector judges by happens-before order, and finds the same races on one thread.
+// All timers of a bubble share one context of the race detector. If two timers fire on two threads at once, they corrupt that context, and
+// the process crashes (see runtime.(*timer).unlockAndRun). So with the race detector, Bubble limits the process to one thread. The
+// detector still finds the same races, because it checks the happens-before order.
 func Bubble(t *testing.T, f func(*testing.T)) {
 	t.Helper()
 	if raceDetector {

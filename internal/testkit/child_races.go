@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 )
 
-// WatchChildRaces makes child processes write the race detector's reports into dir. The returned function returns
-// those reports as an error. A child may be killed or its output discarded, so neither its exit code nor its output
-// would show a race. Call it in TestMain, because it sets an environment variable.
+// WatchChildRaces makes child processes write the race detector's reports into dir. The returned function returns those reports as an
+// error. A child's exit code and output might not show a race, because a test may kill the child or discard its output. Call
+// WatchChildRaces in TestMain, because it sets an environment variable.
 func WatchChildRaces(dir string) (races func() error) {
 	at := filepath.Join(dir, "race")
 	err := os.Setenv("GORACE", "log_path="+at) // each process appends its id

@@ -1,7 +1,7 @@
-// Package tokenbucket has the token bucket behind the limits on packets and bytes per second.
+// Package tokenbucket has the token bucket that enforces the limits on packets and bytes per second.
 //
-// Unlike in golang.org/x/time/rate, any amount may be taken, even if the balance becomes negative (a debt). Quotas use
-// debt to count the packets that other nodes have already accepted. Readers use it for a record that is larger than the burst.
+// Unlike golang.org/x/time/rate, it lets a caller take any amount, even if the balance becomes negative (a debt). A quota goes into debt
+// for packets that other nodes have already accepted. A rate-limited reader goes into debt for a record that exceeds the bucket's capacity.
 package tokenbucket
 
 import (

@@ -217,7 +217,7 @@ func (o *operator) growAndShrink() {
 	o.sh("upgrade --force-conflicts --wait\n" + o.block("delete pvc data-waystation-4"))
 }
 
-// recoverTwoOfFour loses two of four nodes, and recovers the cluster on the fourth pod. The first three pods restart with empty
+// recoverTwoOfFour crashes two of four nodes, and recovers the cluster on the fourth pod. The first three pods restart with empty
 // volumes. Three nodes are enough to form a new cluster (bootstrapExpect), but these pods must join the recovered cluster instead.
 func (o *operator) recoverTwoOfFour() {
 	o.t.Log("lose two of four nodes, and recover from both other volumes")

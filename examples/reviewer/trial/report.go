@@ -74,8 +74,8 @@ func (o *observation) reviewedUpTo(b *branch) (head int) {
 	return head
 }
 
-// use returns how much of the request limit and of the token limit was used on average, in percent. It slides a window
-// of one period from the first request to the given end time. ok is false if that span is shorter than two periods.
+// The method use returns the average utilisation of the request limit and of the token limit, in percent. It slides a window of one
+// period from the first request to the given end time. ok is false if that span is shorter than two periods.
 func (o *observation) use(period time.Duration, end time.Time) (requests, tokens float64, ok bool) {
 	if len(o.requests) == 0 || end.Sub(o.requests[0].at) < 2*period {
 		return 0, 0, false

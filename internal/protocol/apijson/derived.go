@@ -10,8 +10,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// derivation computes the value of a JSON key that has no protobuf field. m is the message that declares the key. The
-// request argument is nil, except for the top-level keys of a response that is written together with its request.
+// derivation computes the value of a JSON key that has no protobuf field. m is the message that declares the key. The request
+// argument is usually nil. It is set only if the response is written with its request, and only for the response's top-level keys.
 type derivation func(m any, request proto.Message) any
 
 // derivationOf returns the function that computes a JSON key's value, or nil if the value is read from a field.
@@ -62,7 +62,7 @@ func echo(field string) derivation {
 	}
 }
 
-// redriven is a message about a packet that may have been a dead letter and then been queued again.
+// The interface redriven matches messages about a packet that may have been redriven: queued again after it was a dead letter.
 type redriven interface {
 	GetFirstSequence() uint64
 	GetRedriveOf() uint64

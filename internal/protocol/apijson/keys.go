@@ -34,14 +34,14 @@ type Key struct {
 	// Keys lists the response keys of the field's message. It is empty if that message is written as a string.
 	Keys []*Key
 
-	// These are indexes of fields in the generated Go structs, for package reflect, which is about twice as fast as protoreflect. via leads
-	// through the inlined messages, and index selects the key's field. Unless onlyWith is 0, the key is hidden while that field is empty.
+	// These are field indexes for package reflect, which is about twice as fast as protoreflect. `via` is the path through the inlined
+	// messages. `index` selects the key's field. If onlyWith is not 0, it selects a second field; the key is hidden while that one is empty.
 	via             []int
 	index, onlyWith int
 	derive          derivation // if not nil, computes the value instead of reading a field
-	// The key is shown only if the first needsSet inlined messages on the path to its field are present.
+	// needsSet is a number of inlined messages, counted from the start of `via`. The key is shown only if all these messages are present.
 	needsSet int
-	// otherwise points to a later key with the same name. That key is the fallback if this key is not shown.
+	// The field `otherwise` points to a later key with the same name. If this key is not shown, the later key is the fallback.
 	otherwise *Key
 }
 
@@ -126,7 +126,7 @@ func listKeys(m protoreflect.MessageDescriptor, inRequest bool) []*Key {
 	return withoutRepeats(keys, echoes)
 }
 
-// place appends the keys that are declared to follow the named key. Each appended key is in turn followed by its own followers.
+// place appends the keys that are declared to follow the named key. After each appended key, it does the same for that key.
 func place(keys []*Key, declared []placedKeys, after string) []*Key {
 	for _, d := range declared {
 		for i := 0; d.after == after && i < len(d.keys); i++ {
@@ -136,8 +136,8 @@ func place(keys []*Key, declared []placedKeys, after string) []*Key {
 	return keys
 }
 
-// withoutRepeats merges a message's own keys with the keys that are copied from the request, which go first. If two keys
-// have the same name, only the first is listed. The second is written in its place when the first key is not shown.
+// withoutRepeats merges a message's own keys with the keys that are copied from the request. The copied keys go to the front. If a name
+// is repeated, only the message's own key is listed. The other key becomes its fallback (Key.otherwise).
 func withoutRepeats(keys, echoes []*Key) (out []*Key) {
 	for i, k := range slices.Concat(keys, echoes) {
 		switch at := slices.IndexFunc(out, func(first *Key) bool { return first.Name == k.Name }); {

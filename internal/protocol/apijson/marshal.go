@@ -1,9 +1,10 @@
-// Package apijson writes the API's messages in the JSON form of the HTTP interface and of `--output json`.
+// Package apijson writes the API's messages in the JSON form that the HTTP interface and `--output json` use.
 //
-// The form is derived from waystation.proto, where JsonField describes the default form and the options that change
-// it. We cannot use protojson, because it writes durations, optional fields and nested settings differently from all
-// released versions. keys.go turns a message's descriptor into a list of keys. The node's request parser and the
-// OpenAPI generator use the same lists. derived.go computes the values of the few keys without a field.
+// The form is derived from waystation.proto. There, JsonField describes the default form and the options that change it. We cannot use
+// protojson: its format for durations, optional fields and nested settings differs from the format of all our released versions.
+//
+// keys.go turns a message's descriptor into a list of JSON keys. The node's request parser and the OpenAPI generator use the same lists.
+// A few keys have no protobuf field; derived.go computes their values.
 package apijson
 
 import (

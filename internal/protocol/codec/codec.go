@@ -1,20 +1,16 @@
-// Package codec is the gRPC codec of the server and the client. It passes the frequent messages
-// through as bytes, and encodes all others with protobuf. Start with codec.go.
+// Package codec is the gRPC codec of the server and the client. It leaves the most frequent messages as bytes, and encodes all other
+// messages with protobuf. Start with codec.go.
 //
-//   - A server receives a frame of packets into a *PublishFrame. The packets are views of one
-//     pooled buffer, which Free recycles.
+//   - A server receives a frame (a batch of packets) as a *PublishFrame. The packets point into one buffer. Free returns it to a pool.
 //   - A *Raw sends or receives the encoded bytes of any message.
 //   - Any other value must be a proto.Message.
-//   - A FrameSender compresses the packets of a frame, if the receiver accepts that: see packing.go.
+//   - A FrameSender compresses the packets of a frame, if the receiver accepts compression: see packing.go.
 //
-// grpc-go answers a request that does not decode with INTERNAL, before any handler runs. Waystation
-// promises INVALID_ARGUMENT with the field's name, above all for invalid UTF-8. So the server's
-// codec does not fail. It clears the message and stores the error in it. A server that uses
-// NewServer must call DecodeError on each request, or it will mistake a malformed request for an
-// empty one.
+// If a codec cannot decode a request, grpc-go returns INTERNAL before any handler runs. But Waystation promises INVALID_ARGUMENT with the
+// field's name, especially for invalid UTF-8. So the server's codec never fails. Instead it clears the message, and stores the error in
+// the message. A server that uses NewServer must call DecodeError on each request. Otherwise a malformed request would look empty.
 //
-// Install the codec with grpc.ForceServerCodecV2 or grpc.ForceCodecV2. Its name is "proto", because
-// the wire format is plain protobuf.
+// Install the codec with grpc.ForceServerCodecV2 or grpc.ForceCodecV2. Its name is "proto", because the wire format is plain protobuf.
 package codec
 
 import (

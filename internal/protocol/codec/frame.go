@@ -45,8 +45,8 @@ func (f *PublishFrame) Bytes() int {
 	return n
 }
 
-// Unpack decompresses the compressed packets of the frame, within the given limits. Call it at most once, before
-// the frame is passed on. Until then, these packets are marked as malformed.
+// Unpack decompresses the compressed packets of the frame, within the given limits. Call it at most once, before the frame is
+// passed on. Until Unpack has run, the compressed packets are marked as malformed.
 func (f *PublishFrame) Unpack(limits *wire.Limits) {
 	h := f.buffers.Load()
 	limits.UnpackFrame(f.Packets, func(size int) []byte {

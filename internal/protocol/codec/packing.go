@@ -38,16 +38,16 @@ func ServerAcceptsPacked(stream grpc.ClientStream) bool {
 	return err == nil && slices.Contains(header.Get(acceptKey), acceptValue)
 }
 
-// A sender compresses (packs) frames only while it has an allowance of time for that. The allowance grows as time
-// passes, and faster while gRPC blocks on the network. It shrinks by the time spent compressing, and with each byte
-// sent. So a moderate load is always compressed, and so is nearly any load on a slow network, but a high load on a fast
-// network is not. The sender uses this rule because it cannot measure the network's speed or the CPU load directly.
+// A sender has an allowance: the time that it may spend to compress (pack) frames. The allowance grows steadily, and grows faster while
+// gRPC waits for the network. Compression uses it up, and so does each byte sent. As a result, a moderate load is always compressed. A
+// high load is compressed on a slow network, in nearly all cases, but not on a fast network. The sender uses this indirect rule because it
+// cannot measure the network's speed or the CPU load.
 const (
 	// The time allowed for compressing grows by the elapsed time divided by allowanceDivisor.
 	allowanceDivisor = 4
 	// allowancePerWait is how much the allowance grows for each unit of time that the sender waits for the network.
 	allowancePerWait = 2
-	// allowancePerByte is subtracted for each byte sent. At 250 MB/s this cancels the steady growth, so a fast network gets no compression.
+	// Each byte sent reduces the allowance by allowancePerByte. At 250 MB/s, this offsets the steady growth, so compression stops.
 	allowancePerByte = time.Nanosecond
 	// maxAllowance limits the allowance, both above and below zero. It is enough to pack a burst of some tens of MB.
 	maxAllowance = 100 * time.Millisecond

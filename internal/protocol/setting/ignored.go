@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Nodes always echo the settings that were added at this feature level or later, even if their value is 0. So if
-// an answer lacks such a setting, the node is too old to know it.
+// A node's answer always includes the settings that were added at this feature level or later, even if their value is 0. So if
+// an answer lacks such a setting, the node is too old to know the setting.
 const levelAlwaysAnswered = 11
 
 // Ignored compares the requested settings with a node's answer. It returns the first setting that the node is too old to support.

@@ -1,6 +1,6 @@
 package wire
 
-// NewFilterMark is a prefix for the `reason` of a dead-letter request that sets `error_group`, `error_text` or `letters`. An older
-// node would ignore these fields and act on too many dead letters; the prefix makes it refuse the request instead. A newer node
-// refuses a request that has the prefix but none of the fields, because an older node may have dropped the fields while forwarding.
+// NewFilterMark is a prefix for the `reason` of a dead-letter request. Add it if the request sets `error_group`, `error_text` or `letters`.
+// Without the prefix, an older node would ignore these fields and act on too many dead letters. With it, that node refuses the request. An
+// older node may also drop the fields when it forwards a request. So a newer node refuses the prefix if none of the fields is set.
 const NewFilterMark = "+"

@@ -4,8 +4,8 @@ import (
 	"github.com/waystation/waystation/internal/check"
 )
 
-// LevelCostly is the feature level that adds unordered packets, ids derived from content, publishing from a settlement, group
-// limits and newest_by. An older node silently ignores these fields, so a sender checks the cluster's level before it uses them.
+// LevelCostly is the feature level that adds unordered packets, ids derived from content, follow-up packets in settlements, group limits
+// and newest_by. An older node silently ignores the fields of these features, so a sender checks the cluster's level before using them.
 const LevelCostly = 11
 
 // Limits are the size limits for packets and frames. Sizes are in bytes.

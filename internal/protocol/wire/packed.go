@@ -125,8 +125,8 @@ func (v *PackedView) Unpack(dst []byte) ([]byte, error) {
 	return append(b[:len(b)+v.ContentSize], v.Fields[v.contentAt:]...), nil
 }
 
-// Unpack appends the CodePacket in b to dst, and decompresses it if it is packed. It does not limit the size that b
-// declares. The error wraps ErrPacked.
+// Unpack appends the CodePacket in b to dst. A packed packet is decompressed, with no limit on the size that it declares.
+// The error wraps ErrPacked.
 func Unpack(dst, b []byte) ([]byte, error) {
 	if !IsPacked(b) {
 		return append(dst, b...), nil

@@ -43,11 +43,11 @@ type Packet struct {
 	Priority, Encoding uint8
 	// CRC is content_crc32c as sent. Validate sets it if the sender did not.
 	CRC uint32
-	// Cost is the packet's expected use of a group's budget; 0 counts as 1. Depth counts the settlements that led to this packet.
+	// Cost is the packet's expected use of a group's budget; 0 counts as 1. Depth is its position in a chain of follow-up packets.
 	Cost, Depth uint32
 	// Unordered stores the packet in a repository of its own. IDByContent derives the packet's id from a hash of its content.
 	Unordered, IDByContent bool
-	// Inherits is true if the packet names an earlier packet as its origin (a mirrored copy) or its root (published by a settlement).
+	// Inherits is true if the packet names an earlier packet. A mirrored copy names its origin, and a follow-up packet names its root.
 	Inherits bool
 	// TTLMs and DeliverAfterMs are milliseconds, rounded away from zero; 0: not set.
 	TTLMs, DeliverAfterMs int64
@@ -279,11 +279,11 @@ type PacketFields struct {
 	CRC uint32
 	// Webhook is true if PacketID was chosen by the sender of a webhook.
 	Webhook bool
-	// Unordered stores the packet in a repository of its own. IDByContent derives its id from its content. Cost is
-	// its expected use of a group's budget. Depth counts the settlements that led to it.
+	// Unordered stores the packet in a repository of its own. IDByContent derives the packet's id from its content. Cost is the
+	// packet's expected use of a group's budget. Depth is the packet's position in a chain of follow-up packets.
 	Unordered, IDByContent bool
 	Cost, Depth            uint32
-	// Origin names the packet that a mirror has copied. Root names the first packet of a chain of settlements. Both are CLUSTER/SEQUENCE.
+	// Origin names the packet that a mirror has copied. Root names the packet that began a chain of follow-ups. Both are CLUSTER/SEQUENCE.
 	Origin, Root string
 }
 

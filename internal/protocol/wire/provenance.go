@@ -34,11 +34,11 @@ func ProvenanceOf(raw []byte) (x Provenance) {
 	return x
 }
 
-// UnknownRoot is put in a packet's root field if it is unknown when the original packet was sent. Such a packet never replaces another.
+// UnknownRoot is a packet's root if the send time of the original packet is not known. A packet with this root never replaces another.
 const UnknownRoot = "unknown/0"
 
-// InheritedAge names, as CLUSTER/SEQUENCE, the earlier packet that counts when this packet's age is compared with another's: the
-// first packet of its chain of settlements, or the original of a mirrored copy. It is empty for a packet that was sent directly.
+// InheritedAge returns the CLUSTER/SEQUENCE of the earlier packet whose age this packet inherits. For a follow-up packet, that is the
+// first packet of its chain. For a mirrored copy, it is the original. The result is empty for a packet that was sent directly.
 func (x *Provenance) InheritedAge() string {
 	switch {
 	case len(x.Root) > 0:

@@ -5,8 +5,8 @@ import (
 	"encoding/hex"
 )
 
-// An unordered packet is stored as a repository of its own. Its name is the sender's repository name, a marker,
-// and a hash of the packet's id. So a resend reaches the same partition, and finds the original there.
+// An unordered packet is stored in a repository of its own. That repository's name consists of the name that the sender gave, a marker,
+// and a hash of the packet's id. So a resent packet reaches the same partition, which recognises it as a duplicate.
 const (
 	// UnorderedMarker separates the sender's repository name from the hash.
 	UnorderedMarker = "~unordered-"

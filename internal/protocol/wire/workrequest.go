@@ -92,7 +92,7 @@ func AppendCredit(b []byte, credit uint32) []byte {
 // AppendDrain appends WorkRequest.drain to b.
 func AppendDrain(b []byte) []byte { return appendBool(b, 5<<3|byte(varint), true) }
 
-// AppendBreakerOpen appends the field breaker_open_ms to a WorkRequest: how long the worker stays away after its circuit breaker opens.
+// AppendBreakerOpen appends the field breaker_open_ms to a WorkRequest. It says how long the worker's circuit breaker stays open.
 func AppendBreakerOpen(b []byte, ms uint32) []byte {
 	return appendUint(b, 7<<3|byte(varint), uint64(ms))
 }

@@ -58,8 +58,8 @@ func Serve(t *testing.T, l net.Listener) *Node {
 	return n
 }
 
-// Script sets the node's answers. Each line is "Method RESPONSE" (in protobuf's text format) or "Method !CODE message". A method
-// repeats its last answer, or returns an empty message if it has none. If the first argument is n > 0, the nth call fails.
+// Script sets the node's answers. Each line is "Method RESPONSE" (in protobuf's text format) or "Method !CODE message". A method repeats
+// its last answer. A method without a line returns an empty message. If the first argument is n > 0, the nth call fails.
 func (n *Node) Script(fail int, lines ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

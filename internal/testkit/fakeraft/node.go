@@ -30,8 +30,8 @@ func (n *Node) Attach(p StateMachine) {
 	}
 }
 
-// Lead makes the node the leader of a raft group in a new term. It applies the term's empty entry, and then tells
-// the state machine that it leads. The former leader learns nothing of the change, unless the test calls Resign.
+// Lead makes the node the leader of a raft group in a new term. It applies the term's empty entry, and then calls LeaderStart on
+// the state machine. The former leader is not notified, unless the test calls Resign.
 func (n *Node) Lead(g storage.RaftGroupID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -73,7 +73,7 @@ func (n *Node) ReadIndex(g storage.RaftGroupID, done func(uint64, error)) {
 	n.signal()
 }
 
-// Truncate makes the state machine copy the payloads that it still needs out of the raft log, and then truncates the log up to the index.
+// Truncate truncates the raft log up to the index. Before that, the state machine copies any payloads that it still needs from the log.
 func (n *Node) Truncate(t testing.TB, g storage.RaftGroupID, index uint64) {
 	t.Helper()
 	p := n.machines[g][n.index]
