@@ -1,10 +1,9 @@
-// Loadtest puts load on Waystation nodes, with real code or synthetic packets, injects faults on
-// request, and checks that the cluster kept its guarantees.
+// Loadtest sends real code or synthetic packets to Waystation nodes, and checks that the cluster keeps its guarantees. It can inject faults.
 //
-// Start with app.go. It parses the flags (package options), opens the packet stream (workload),
-// starts the nodes (fleet), runs the test (drive, which feeds verify and history) and writes the
-// result (report). Package driver runs the Python or TypeScript client for --client, and package
-// link imitates the links for --sites.
+// Start with app.go, which uses four packages in turn and then writes the result with package report. Package options parses the flags,
+// package workload opens the packet stream, package fleet starts the nodes, and package drive runs the test. Package drive passes its
+// observations to the packages verify and history. Package driver runs the Python or TypeScript client for --client. Package link imitates
+// the links for --sites.
 package main
 
 import (

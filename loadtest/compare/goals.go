@@ -54,7 +54,7 @@ func againstJetStream(g goal, ours *row, m *measured) verdict {
 	return v
 }
 
-// coresFull is the CPU utilisation at which a load counts as meeting its disk-speed goal anyway, because the CPU is the bottleneck.
+// At the CPU utilisation coresFull, the CPU is the bottleneck. A disk-speed goal then counts as met, whatever the measured speed.
 const coresFull = 0.95
 
 func againstDisk(g goal, ours *row, m *measured) verdict {

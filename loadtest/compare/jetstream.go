@@ -78,8 +78,8 @@ func bestSettings(s setting, fsync bool) load.Settings {
 	return best
 }
 
-// streamsFor returns the best number of streams. Each stream is a separately synced log with its own
-// worker, and a raft group if there are several nodes.
+// streamsFor returns the best number of streams. Each stream has its own worker, and a log that is synced separately. With several
+// nodes, each stream is also a raft group.
 func streamsFor(s setting, fsync bool) int {
 	switch {
 	case s.nodes == 1 && s.workers:

@@ -20,7 +20,7 @@ type options struct {
 	before string
 	// data is the folder in which both systems store their files. If it is empty, the temporary folder is used.
 	data string
-	// sourceDir is the folder whose files are sent as packets. They are loaded into the source field only if a row needs them.
+	// sourceDir is the folder whose files are sent as packets. The files are loaded into the field `source` only if a row needs them.
 	sourceDir string
 	source    *workload.Source
 	// If goals is true, the fixed loads in goals.go are run, instead of the loads for each packet size.

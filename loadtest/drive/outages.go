@@ -17,7 +17,7 @@ import (
 // outageTracker measures the recovery time of each fault: the time until every partition has
 // acknowledged a packet that was sent after the fault began.
 type outageTracker struct {
-	// partitionOf maps a repository's index to its partition. partitions is the set of partitions with a repository.
+	// partitionOf maps a repository's index to its partition. The field `partitions` is the set of partitions that have a repository.
 	partitionOf []int
 	partitions  map[int]bool
 	// announce shows a fault or a recovery to the user. It must not block.

@@ -179,7 +179,7 @@ func (r *testRun) recordUsage(before *report.Usage) {
 	}
 }
 
-// recordWholeRun records the whole run as the measured period. Scenarios that have no warm-up call it.
+// recordWholeRun records the whole run as the measured period. It is for scenarios without a warm-up.
 func (r *testRun) recordWholeRun(before *report.Usage, begin time.Duration) {
 	r.recordUsage(before)
 	live := r.verifier.Live()

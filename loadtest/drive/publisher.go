@@ -115,8 +115,8 @@ func (p *publisher) run(ctx context.Context) error {
 // memory can be prefetched.
 const prefetchDistance = 4
 
-// sendAll sends one packet per free slot. The last two arguments, the load's start time and the number of packets sent so far,
-// determine when each packet is due. It returns the number of slots used, which is below len(free) if ctx ended or an error occurred.
+// sendAll sends one packet per free slot, and returns the number of slots used. Some slots stay unused if ctx ends or an error occurs.
+// The last two arguments are the load's start time and the number of packets sent so far. They determine when each packet is due.
 func (p *publisher) sendAll(ctx context.Context, free []*sendSlot, begin time.Duration, n int) (sent int, err error) {
 	ahead := prefetchDistance
 	if p.rate > 0 {

@@ -24,7 +24,7 @@ type crowdScenario struct {
 	misbehaving *misbehavingClients
 	// unread counts the publish streams whose answers are never read.
 	unread atomic.Int64
-	// These fields hold the nodes' resource use before the idle connections were opened, afterwards, and at the end of the load.
+	// These fields hold the nodes' resource use at three times: before and after opening the idle connections, and at the end of the load.
 	before, after, atEnd nodeResources
 	// closedByNode is the number of idle connections that the nodes had closed at the end of the load.
 	closedByNode int

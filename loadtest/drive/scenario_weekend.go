@@ -94,8 +94,8 @@ type weekendStep struct {
 func (w *weekendScenario) runSteps(ctx context.Context) error {
 	has, limit, linger := w.params.Has, w.r.o.Drain, w.r.o.Warmup
 	for _, s := range []weekendStep{
-		// Step "start" is a warm-up, because leaders move during the cluster's first seconds. Step "empty" measures the latency
-		// without a backlog, for comparison with step "work". It runs longer than "start", because a p99 needs thousands of receipts.
+		// Step "start" is a warm-up, because leaders move during the cluster's first seconds. Step "empty" measures the latency without a
+		// backlog, for comparison with step "work". Step "empty" is longer than the warm-up, because a p99 needs thousands of receipts.
 		{name: "start", chosen: has(options.Work), do: w.publishFor(2 * linger), limit: limit},
 		{name: "empty", chosen: has(options.Work), do: w.publishFor(5 * linger), limit: limit},
 		{name: "fill", chosen: true, do: w.fill, limit: limit},

@@ -37,7 +37,7 @@ type killableWorker struct {
 	id       int
 	dialer   killableDialer
 	scenario *workersDieScenario
-	// life ends when the worker is killed. ctx ends then too, and also when the worker is stopped gracefully.
+	// The context `life` ends when the worker is killed. ctx ends when the worker is killed or is stopped gracefully.
 	life, ctx    context.Context
 	kill, cancel context.CancelFunc
 }

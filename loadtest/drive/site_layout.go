@@ -49,8 +49,8 @@ func (s *sitesScenario) awaitLayout(ctx context.Context, limit time.Duration) (r
 	}
 }
 
-// checkLayout describes what is wrong with the leaders and with the replicas; "" means no problem. Under load, some replica is almost
-// always slightly behind. So a partition passes once any call has seen all its replicas up to date. The map remembers those partitions.
+// checkLayout describes any problem with the leaders and with the replicas; "" means none. Under load, some replica is almost always
+// slightly behind. So it is enough that a partition's replicas were up to date in any earlier check. The map remembers those partitions.
 func (s *sitesScenario) checkLayout(cluster *waystationv1.DescribeClusterResponse, whole map[uint32]bool) (leaders, replicas string) {
 	zoneOf := map[string]string{}
 	for _, n := range cluster.GetNodes() {

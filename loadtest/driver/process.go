@@ -1,9 +1,8 @@
-// Package driver runs the Python and the TypeScript client for the load test, each in a small program
-// that uses only the client's public API: driver.py and driver.mjs. A process is either a Sender or
-// a Worker. It only reports events, and the load test checks them.
+// Package driver runs the Python and the TypeScript client for the load test. Each client runs in a small program, driver.py or
+// driver.mjs, which uses only the client's public API. Each process is either a Sender or a Worker. It only reports events, and the load
+// test checks them. The two sides exchange lines of JSON over standard input and output: see the type message.
 //
-// The load test and a process exchange lines of JSON over standard input and output: see the type message. A process
-// gets its addresses, key and TLS settings from the WAYSTATION environment variables. It exits when its standard input is closed.
+// A process reads its addresses, key and TLS settings from the WAYSTATION environment variables. It exits when its standard input closes.
 package driver
 
 import (

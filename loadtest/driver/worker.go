@@ -23,8 +23,8 @@ type WorkOptions struct {
 
 // Observer receives a worker's events. Its functions may be called concurrently.
 type Observer struct {
-	// OnDelivery is called for each delivery. The driver settles the packet as done only after OnDelivery has returned. If it settled
-	// earlier, another worker could get and report the repository's next packet first, and the test would see a false order violation.
+	// OnDelivery is called for each delivery. The driver settles the packet as done only after OnDelivery has returned. Otherwise another
+	// worker could report the repository's next packet first, and the test would see a false order violation.
 	OnDelivery func(d *client.Delivery)
 	// OnSettled is called with the result of each settlement.
 	OnSettled func(repo string, sequence, token uint64, err error, at time.Time)

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Elections are counted from these raft messages in the nodes' log files. Counting terms would not do, because a planned
-// leadership transfer also starts a new term. The files also outlive a killed node, and show when each election began.
+// Elections are counted by searching the nodes' log files for these raft messages. The files outlive a killed node, and show when each
+// election began. The number of raft terms would be too high, because a planned leadership transfer also starts a new term.
 const (
 	candidateMessage = "became candidate at term "
 	transferMessage  = "received MsgTimeoutNow"
@@ -54,8 +54,8 @@ func (h electionLog) WithGroup(name string) slog.Handler {
 	return electionLog{h.Handler.WithGroup(name)}
 }
 
-// Elections counts how often the raft groups' terms have increased. An increase that a leader requested counts as a
-// transfer. The nodes must log through LogElections.
+// Elections returns how many new terms the raft groups have started. If a leader asked for the new term, it is counted as a transfer, and
+// otherwise as an election. The nodes must log through LogElections.
 func (f *Fleet) Elections() (elections, transfers int, err error) {
 	type rise struct {
 		group string

@@ -18,13 +18,12 @@ import (
 	"github.com/waystation/waystation/loadtest/link"
 )
 
-// namespaceNetwork gives each node its own network namespace. Bridges in this process's private
-// namespace (see RunInNamespace) connect them. The namespaces have no names, so they end with the
-// processes.
+// namespaceNetwork gives each node its own network namespace. The nodes are connected by bridges, which are in this process's private
+// namespace (see RunInNamespace). The namespaces have no names, so they disappear when their processes exit.
 //
-// A cut changes the nodes' neighbour tables, so that Ethernet frames go to a MAC address that does
-// not exist. The traffic is lost silently, in one direction only if needed, and no system call
-// fails. Between sites the gate drops the frames instead, which takes effect at once.
+// To cut traffic within a site, it changes the nodes' neighbour tables. Ethernet frames then go to a MAC address that does not exist. The
+// traffic is lost silently, and no system call fails. A cut can be limited to one direction. To cut traffic between sites, it blocks
+// the direction in the trafficGate instead, which takes effect at once.
 type namespaceNetwork struct {
 	keyFile    string
 	geography  Geography

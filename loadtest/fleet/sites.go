@@ -37,9 +37,9 @@ func (g *Geography) line(w direction) *link.Line {
 // Mesh returns the simulated links between the sites.
 func (f *Fleet) Mesh() *link.Mesh { return f.cfg.Geography.Mesh }
 
-// Alone runs a function when no other fault is active, and delays new faults until the function returns.
-// KillSite, CutSite and CutLink may be called only from that function. These three methods inject their fault,
-// call their own callback, and undo the fault after the given duration.
+// Alone waits until no fault is active, and then runs the given function. New faults wait until that function returns. KillSite, CutSite
+// and CutLink may be called only from that function. Each of these three methods injects its fault, calls its own callback, and undoes
+// the fault after the given duration.
 func (f *Fleet) Alone(ctx context.Context, do func() error) error {
 	nodes := f.list()
 	if !f.reserveAll(ctx, nodes...) {

@@ -14,8 +14,8 @@ import (
 const TapDevice = "/dev/net/tun"
 
 const (
-	// offloadHeader is the size of struct virtio_net_hdr, which precedes each frame. It passes unchanged
-	// from one tap to another, so that the kernel neither computes checksums nor splits TCP segments.
+	// offloadHeader is the size of struct virtio_net_hdr, which precedes each frame. This header is forwarded unchanged from one tap to
+	// another, so that the kernel neither computes checksums nor splits TCP segments.
 	offloadHeader  = 10
 	ethernetHeader = 14
 	macSize        = 6

@@ -48,7 +48,7 @@ type Fault struct {
 	Flap time.Duration
 	// If Only is set, the fault affects just the site or link with this name. Otherwise it affects all sites or links.
 	Only string
-	// If Times is set, each variant of the fault, such as kill and cut, hits each site or link that often. The load runs until all have ended.
+	// Times, if set, is how often each variant of the fault (such as kill or cut) hits each site or link. The load lasts until the last fault ends.
 	Times int
 }
 

@@ -74,7 +74,7 @@ var scenarios = map[ScenarioName]struct{ params, flags string }{
 	Crowd:         {"connections=10000,kind=grpc", "rate=1000"},
 	Namespaces:    {"count=10000,idle=20s", "rate=1000"},
 	Soak:          {"", "rate=2000 duration=1h resend=0.05"},
-	// This scenario compares measurements from alternating phases. It needs 12 minutes of them to keep random variation below its 10 % goal.
+	// This scenario compares alternating phases. Its goal allows a difference of 10 %. It takes 12 minutes until the noise is below that.
 	Tenants: {"every=3s,capacity=0,wrong-keys=10000", "nodes=3 secure=keys rate=1000 duration=12m"},
 	// Each worker has 16 handlers. The test runs until all steps are done. The duration flag only determines the interval
 	// of the progress lines and samples.

@@ -7,9 +7,9 @@ import "time"
 // MaxContent is the relay's limit for one packet's content, in bytes.
 const MaxContent = 8 << 20
 
-// SendInterval is the interval at which a fixed-rate load sends a batch of packets. Waking for each packet would cost more
-// than sending it. The interval is not exactly 1 ms, because the nodes propose their entries on a regular beat. All packets
-// of one test would then arrive at the same offset from that beat, and the latency would differ by 0.5 ms between tests.
+// SendInterval is the interval at which a fixed-rate load sends a batch of packets. To wake up for each packet would cost more than to
+// send it. The nodes propose their entries on a regular beat, so the interval must not be exactly 1 ms. Otherwise all packets of one test
+// would arrive at the same offset from that beat, and the latency would differ by 0.5 ms between tests.
 const SendInterval = 1037 * time.Microsecond
 
 // Packet is one packet to send.

@@ -1,8 +1,8 @@
-// Clients compares Waystation's Python and TypeScript clients with the fastest clients of NATS JetStream
-// and RabbitMQ, and writes the results as Markdown. `make compare-clients` installs what it needs, and
-// runs it at the root of the checkout. docs/internals/comparing-clients.md has the method.
+// Command clients compares Waystation's Python and TypeScript clients with the fastest clients of NATS JetStream and RabbitMQ. It
+// writes the results as Markdown. `make compare-clients` installs the dependencies, and runs the command at the root of the checkout.
 //
-// Start with rows.go, which lists the contestants. The folders python and typescript have their code.
+// docs/internals/comparing-clients.md explains the method. Start with rows.go, which lists the contestants. The contestants' code is in
+// the folders python and typescript.
 package main
 
 import (
@@ -102,7 +102,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return errors.Join(err, written)
 }
 
-// measureAll measures each row once per round. Before each row, it waits until a synced write takes its usual time, the sync argument.
+// measureAll measures each row once per round. Before each row, it waits for an idle disk. The duration is a synced write's usual time.
 func (c *contest) measureAll(ctx context.Context, all []*row, sync time.Duration, progress io.Writer) error {
 	for round := range c.rounds {
 		for _, r := range all {

@@ -26,8 +26,8 @@ func startRabbitMQ(queueType string) func(*contest, context.Context, *job) (func
 	}
 }
 
-// bootRabbitMQ starts RabbitMQ with default settings, but in a temporary folder and on loopback ports. It also starts
-// Erlang's port mapper, because a mapper that Erlang starts would keep running afterwards.
+// bootRabbitMQ starts RabbitMQ with default settings, but in a temporary folder and on loopback ports. It also starts Erlang's port
+// mapper. Otherwise Erlang would start its own mapper, which would keep running after the comparison.
 func bootRabbitMQ(ctx context.Context, s *server, bin string) error {
 	amqp, distribution, mapper := s.addresses[0], s.addresses[1], s.addresses[2]
 	port := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
