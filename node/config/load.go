@@ -78,7 +78,7 @@ func (l *loader) readArguments(args []string) error {
 	return nil
 }
 
-// continuesList reports whether a flag that is given twice should get both values. Otherwise the later value replaces the earlier one.
+// continuesList reports whether a flag that is given twice should get both values. If it returns false, the later value wins.
 func continuesList(flag, before, value string) bool {
 	alone := []string{"", "auto", "none"}
 	return slices.Contains([]string{"join", "trusted-proxies", "webhook-secrets"}, flag) && !slices.Contains(alone, before) && !slices.Contains(alone, value)

@@ -15,15 +15,14 @@ import (
 	"github.com/waystation/waystation/node/internal/access/audit"
 )
 
-// No node stores a console session (ADR 0045). Its token is, in base64:
+// No node stores a console session (ADR 0045). Instead, the session's token contains the access key. The token has two parts, in base64:
 //
-//	tag      8 bytes: the start of the key's hash, by which a node finds that hash
-//	sealed   AES-GCM, under a key derived from the hash and the cluster's id, of
-//	           the session's end, 8 bytes of Unix milliseconds
-//	           the key's text
+//	tag      the first 8 bytes of the access key's hash; a node uses them to find the whole hash
+//	sealed   the session's end (8 bytes of Unix milliseconds) and the access key's text, encrypted with AES-GCM
 //
-// A node decrypts the token, and then admits the key as if the caller had sent it. The key cannot be read from the
-// token alone. The stored hash is not enough to forge a token, because a token must contain the key.
+// The encryption key is derived from the hash and the cluster's id. A node decrypts the token, and then admits the access key as if the
+// caller had sent it. The access key cannot be read from the token alone. The stored hash is not enough to forge a token, because a token
+// must contain the access key.
 
 // SessionLifetime is how long a console session lasts. A new session requires the key: a session cannot renew itself.
 const SessionLifetime = 8 * time.Hour
@@ -57,7 +56,7 @@ func (c *Caller) IdentifyToSignIn(ctx context.Context, authorization []string) e
 
 // SignIn begins a console session, and returns its token. IdentifyToSignIn must have accepted the same authorization values.
 //
-// The audit log has separate size limits for reads and for changes. A sign-in counts as a read, so that sign-ins cannot push out changes.
+// The audit log limits reads and changes separately. A sign-in is recorded as a read. Otherwise sign-ins could evict records of changes.
 func (c *Caller) SignIn(authorization []string) (token string) {
 	key, _ := bearer(authorization)
 	c.sessionEnd = time.Now().Add(SessionLifetime)

@@ -27,7 +27,7 @@ func noKeyFromEnv() *denial {
 		"that has the key in the worker's container. If it is set, check that the variable is not empty and that KEDA may read its secret")
 }
 
-// kedaKeepsConnection is advice for TLS refusals to the autoscaler KEDA, which may reuse a connection with another trigger's TLS settings.
+// kedaKeepsConnection is advice that is added when KEDA is refused because of TLS. KEDA may have used another trigger's TLS settings.
 const kedaKeepsConnection = "KEDA before 2.20 keeps the TLS settings of the first trigger with this scalerAddress: " +
 	"restart its operator, or write the address as dns:///HOST:PORT#NAME, with a new NAME"
 

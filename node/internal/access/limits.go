@@ -17,8 +17,8 @@ import (
 // maxChangeWait is how long a change waits for its turn.
 const maxChangeWait = 2 * time.Second
 
-// WaitUntil sets a deadline. If the call exceeds a limit, it then waits until the deadline instead of being refused
-// at once. Webhooks use it, because their senders may never resend. It must be called before Enter.
+// WaitUntil sets a deadline. A call that exceeds a limit is normally refused at once; with a deadline, it may wait until then. Webhooks
+// use a deadline, because their senders might never resend them. WaitUntil must be called before Enter.
 func (c *Caller) WaitUntil(deadline time.Time) { c.deadline = deadline }
 
 // Deadline returns the time that WaitUntil has set, or zero.
@@ -83,7 +83,7 @@ func (c *Caller) releaseRequest() {
 	}
 }
 
-// administers reports whether this is a management call. Status and monitoring calls also count if the caller's key has the admin permission.
+// administers reports whether this is a management call. For a key with the admin permission, that includes status and monitoring calls.
 func (c *Caller) administers() bool {
 	needs := c.rule.Needs
 	return c.rule.manages() || c.key != nil && c.key.allow&Admin != 0 && (needs == 0 || needs&Monitor != 0)

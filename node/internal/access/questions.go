@@ -7,20 +7,20 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// questionInterval is how often the whole cluster may ask meta's leader whether an unknown key was just created. To keep that total rate,
-// each node pauses for this interval times the number of nodes.
+// When a key is unknown, a node asks meta's leader whether the key was just created. questionInterval is the interval between such
+// questions for the whole cluster. So each node pauses for questionInterval multiplied by the number of nodes.
 const questionInterval = 100 * time.Millisecond
 
-// newQuestions returns the rate-limited refresh of the node's keys that runs when a caller shows an unknown key, which may be new. Anybody
-// can trigger this refresh with an invented key, so it runs much less often than the refresh for authenticated callers.
+// newQuestions returns the Rounds that refresh the node's keys when a caller presents an unknown key. Anybody can trigger this refresh
+// with an invented key, so it runs much less often than the refresh for authenticated callers.
 func newQuestions(c Cluster) *Rounds {
 	return NewRounds(
 		func() error { return c.Confirm(context.Background()) },
 		func() time.Duration { return questionInterval * time.Duration(max(c.Size(), 1)) })
 }
 
-// askForNewKeys refreshes the node's keys before an unknown key is refused, because the key may be new. A caller that floods the node does
-// not queue: if a refresh is already under way, that caller gets the result of the previous refresh.
+// askForNewKeys refreshes the node's keys before an unknown key is refused, because the key may be new. If the caller is flooding the node,
+// it does not wait for a refresh that is already running. It gets the result of the previous refresh instead.
 func (c *Caller) askForNewKeys(ctx context.Context) error {
 	if !c.gate.running.Load() {
 		return errStarting
@@ -36,8 +36,8 @@ func (c *Caller) askForNewKeys(ctx context.Context) error {
 	return nil
 }
 
-// unsignedWait is how long an unsigned webhook waits for a leader of meta, which confirms that the repository needs no signature. Without
-// the wait, every election would refuse webhooks, and many senders never resend them.
+// unsignedWait is how long an unsigned webhook waits until meta has a leader. The leader must confirm that the repository needs no
+// signature. Without the wait, webhooks would be refused during every election, and many senders never resend them.
 const unsignedWait = 3 * time.Second
 
 // AskForWebhookKeys refreshes the node's keys when the node knows no webhook key for a repository. It skips the refresh

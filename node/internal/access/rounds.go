@@ -8,10 +8,9 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// Rounds checks that a node's view of meta is current, and shares each check among many callers. It runs one check (a round) at a time, and pauses after
-// each round. All callers that arrive before a round begins get its result, so more callers do not cause more rounds. It is safe for concurrent use.
-//
-// It has no goroutine: the first caller that needs a new round runs it.
+// Rounds checks that a node's view of meta is current, and shares each check among many callers. It runs one check (a round) at a time,
+// and pauses after each round. All callers that arrive before a round begins get that round's result. So more callers do not cause more
+// rounds. Rounds is safe for concurrent use. It has no goroutine: the first caller that needs a new round runs that round.
 type Rounds struct {
 	ask   func() error
 	pause func() time.Duration
@@ -27,14 +26,14 @@ type roundAnswer struct {
 	nextAt time.Time // the earliest start of the next round
 }
 
-// NewRounds returns Rounds that run ask as the check. ask needs its own timeout: it serves many callers, so it gets no caller's context.
+// NewRounds uses the function `ask` as the check. That function serves many callers, so it gets no context and needs its own timeout.
 func NewRounds(ask func() error, pause func() time.Duration) *Rounds {
 	r := &Rounds{ask: ask, pause: pause, turn: make(chan struct{}, 1)}
 	r.latest.Store(&roundAnswer{})
 	return r
 }
 
-// Wait returns the answer of a round that has begun after the call, or ctx's error.
+// Wait returns the result of a round that began after Wait was called, or ctx's error.
 func (r *Rounds) Wait(ctx context.Context) error {
 	earlier := r.begun.Load()
 	select {

@@ -36,7 +36,7 @@ func (x *Access) NoteAccessUse(ctx context.Context, uses []meta.AccessUse) error
 	return x.admin.Calls.NoteAccessUse(ctx, uses)
 }
 
-// Share tells the other nodes how much of each limit this node uses. A node that misses a report admits slightly more than the limit.
+// Share reports this node's use of each limit to the other nodes. If a node misses a report, it admits slightly more than the limit.
 func (x *Access) Share(ctx context.Context, usage []*peerv1.AccountUsage) {
 	q := &peerv1.ShareUsageRequest{Node: x.admin.Self.String(), Accounts: usage}
 	peers.Ask(ctx, x.admin.Member.OthersRunning(), peerv1.PeerClient.ShareUsage, nil, q)

@@ -44,7 +44,7 @@ type Config struct {
 	Settings *config.Config
 	Limits   wire.Limits
 	Self     identity.NodeID
-	// Founder is true on the node that creates the cluster. Its flags become the cluster's settings.
+	// Founder is true on the node that creates the cluster. That node's flags become the cluster's settings.
 	Founder bool
 	// TargetLevel is the feature level after an upgrade.
 	TargetLevel uint32

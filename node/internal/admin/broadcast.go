@@ -124,7 +124,7 @@ func raiseAndList(ctx context.Context, partitions []*actors.Partition, level uin
 	return done, err
 }
 
-// proposeInLed proposes q's command in each partition that this node leads and that lacks the change. It returns those that now have it.
+// proposeInLed proposes q's command in the partitions that this node leads, where needed. It returns the partitions that have the change.
 func (b *partitionBroadcaster) proposeInLed(ctx context.Context, q *peerv1.SpreadRequest) (done []uint32, err error) {
 	has, add, err := b.commandFor(q)
 	if err != nil {

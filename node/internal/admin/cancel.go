@@ -44,7 +44,7 @@ type withdrawal struct {
 	group     string // if set, the packet is cancelled only in the group with this stored name
 }
 
-// feature returns the cluster feature level that this kind of cancel or erase needs, and its name for error messages.
+// The method feature returns the feature level that this kind of cancel or erase needs, and the operation's name for error messages.
 func (w withdrawal) feature() (level uint32, what string) {
 	switch {
 	case w.erase:

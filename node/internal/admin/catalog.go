@@ -33,7 +33,7 @@ func catalogRequest(namespaces []meta.Namespace, groups []meta.ConsumerGroup) *p
 }
 
 // groupsRequest builds the request that tells the partitions about the groups and their namespaces. It omits a group whose namespace is not
-// in v. Older nodes accept only one group per request, so pass exactly one below feature level meta.FeatureManaged.
+// in v. If the feature level is below meta.FeatureManaged, pass exactly one group, because older nodes accept only one per request.
 func groupsRequest(v *meta.View, groups []meta.ConsumerGroup) *peerv1.SpreadRequest {
 	if len(groups) == 1 && !namespace.IsQualified(groups[0].Name) {
 		return groupRequest(groups[0])

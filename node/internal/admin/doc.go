@@ -1,9 +1,9 @@
-// Package admin implements the calls with which operators manage a cluster, and keeps the partitions in step
-// with what those calls have stored in meta.
+// Package admin implements the calls with which operators manage a cluster. These calls store their changes in meta, and the package keeps
+// the partitions consistent with meta.
 //
-// A call usually checks its request, stores the change in meta, and then broadcasts it to the partitions' leaders
-// (broadcast.go). If its node stops in between, [Admin.Reconcile] completes the change. A call that only reads asks
-// the other nodes, and merges their answers.
+// A call usually checks its request, and stores the change in meta. It then broadcasts the change to the partitions' leaders (broadcast.go).
+// If the node stops before the broadcast is complete, [Admin.Reconcile] completes the change. A read-only call queries the other nodes, and
+// merges their answers.
 //
 // Start with admin.go. The other files each have one subject:
 //
@@ -14,5 +14,5 @@
 //   - zones: zones.go
 //   - keys and limits: access.go
 //   - the feature level: upgrade.go
-//   - when a name may be refused as unknown: meta_views.go
+//   - catching up with meta before answering "not found": meta_views.go
 package admin

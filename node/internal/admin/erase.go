@@ -100,7 +100,7 @@ func confirmedByBoth(resp, other *waystationv1.ErasePacketResponse) *waystationv
 	return resp
 }
 
-// adviseForgotten extends an "unknown id" error with the advice to use --forgotten, because a content can stay on disk longer than its id.
+// adviseForgotten adds the advice to use --forgotten to an "unknown id" error. A packet's content can stay on disk after its id is forgotten.
 func adviseForgotten(err error) error {
 	r, ok := errors.AsType[*refuse.Refusal](err)
 	if !ok || r.Code != refuse.CodeNotFound || r.Field != "packet_id" {

@@ -24,13 +24,12 @@ const (
 	askInterval = 100 * time.Millisecond
 )
 
-// confirmer asks all nodes to confirm that their files no longer contain an erased packet, and answers that request
-// for this node. It is safe for concurrent use if the functions in its fields are safe too.
+// confirmer asks all nodes to confirm that their files no longer contain an erased packet. It also gives this node's answer to such a
+// request. It is safe for concurrent use if the functions in its fields are safe too.
 //
-// Apply removes the packet from the state (actors/repository), and each node's raft engine then
-// rewrites its files (cluster, scrub.go). The confirmer only asks. It asks every member, because any
-// of them may once have had a replica of the partition. It stores nothing, so any node can repeat
-// the question.
+// The confirmer erases nothing itself. Package actors/repository removes the packet from the state, and each node's raft engine then
+// rewrites its files (package cluster, scrub.go). The confirmer asks every node, because any node may once have had a replica of the
+// partition. The confirmer stores nothing, so any node can repeat the request.
 type confirmer struct {
 	Self       identity.NodeID
 	Partitions int

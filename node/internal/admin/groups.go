@@ -71,7 +71,7 @@ func (g *Groups) Missing(name string) *refuse.Refusal {
 	return r
 }
 
-// find returns meta's record of a group, or a *refuse.Refusal. The function view fetches the view of meta, and decides how fresh it is.
+// find returns meta's record of a group, or a *refuse.Refusal. The callback fetches a view of meta, and decides how current it must be.
 func (g *Groups) find(ctx context.Context, name string, view func(context.Context, viewTest) (*meta.View, error)) (meta.ConsumerGroup, error) {
 	v, err := view(ctx, listsGroup(name))
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 )
 
-// periods normalizes the periods of the group's limits. It stores a period of one second as 0, so that a per-second limit
-// keeps the format of earlier versions and needs no new feature level.
+// The method periods normalizes the periods of the group's limits. It stores a period of one second as 0. A per-second limit is then
+// stored as in earlier versions, and needs no new feature level.
 func (u *settingsUpdate) periods(c *repository.GroupConfig) {
 	u.period("rate_period", "rate_limit", u.s.RateLimit, u.s.RatePeriod, c.RateLimit, &c.RatePeriodMs)
 	u.period("budget_period", "budget", u.s.Budget, u.s.BudgetPeriod, c.Budget, &c.BudgetPeriodMs)
@@ -25,7 +25,7 @@ func (u *settingsUpdate) period(field, limitField string, givenLimit *uint32, gi
 	}
 }
 
-// newest checks newest_by and the settings that need it (debounce, stop_superseded). Clearing a setting clears those that need it.
+// The method newest checks newest_by, and the settings debounce and stop_superseded. Clearing a setting also clears its dependent settings.
 func (u *settingsUpdate) newest(c *repository.GroupConfig) {
 	s := u.s
 	u.checkNewestBy()

@@ -210,8 +210,8 @@ func variantToProto(v *repository.Variant, s *waystationv1.GroupSettings) {
 	}
 }
 
-// StopVariant stops deliveries to a group's variant (a subset of its workers, such as a canary). The argument run counts the variant's
-// restarts, as the caller last saw them. If the variant was restarted or stopped since then, StopVariant does nothing.
+// StopVariant stops deliveries to a group's variant (a subset of its workers, such as a canary). The argument `run` is the number of the
+// variant's restarts that the caller has seen. If the variant was restarted or stopped since then, StopVariant does nothing.
 func (g *Groups) StopVariant(ctx context.Context, name string, run uint64, why string) error {
 	for {
 		record, ok := g.Meta.View().Group(name)
@@ -232,8 +232,8 @@ func (g *Groups) StopVariant(ctx context.Context, name string, run uint64, why s
 	}
 }
 
-// prepareResume handles `group resume`, and returns nil for other requests. It changes cfg so that saving it also ends a hold (a pause that
-// a worker asked for), and returns what has ended. It never raises the feature level for this, because a raise cannot be undone.
+// prepareResume handles `group resume`, and returns what the request ends (nil for other requests). It changes cfg to also end a hold,
+// which is a pause that a worker asked for. If the feature level is too low for that, the hold stays: raising the level could not be undone.
 func (a *Admin) prepareResume(ctx context.Context, cfg *repository.GroupConfig, s *waystationv1.GroupSettings) (*waystationv1.Resumed, error) {
 	if s == nil || s.Paused == nil || s.GetPaused() {
 		return nil, nil

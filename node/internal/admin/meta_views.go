@@ -10,10 +10,10 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// metaViews provides views of meta that are current enough to answer "not found". The node's own view may lack an object that another node has just
-// created. So the node first asks meta's leader for the number of the latest operation, and waits until that operation is applied locally.
-//
-// It is safe for concurrent use. Its only error is refusalBehind, which is returned after at most two rounds.
+// metaViews provides views of meta that are current enough to answer "not found". The node's own view may lack an object that another node
+// has just created. So the node first catches up: it asks meta's leader for the number of the latest operation, and waits until that
+// operation is applied locally. After at most two failed attempts, the result is refusalBehind. There is no other error. metaViews is safe
+// for concurrent use.
 type metaViews struct {
 	store  *meta.Store
 	rounds *access.Rounds
@@ -31,7 +31,7 @@ var refusalBehind = &refuse.Refusal{
 		"send again, or use another node",
 }
 
-// newMetaViews takes a function that asks meta's leader for its latest operation, without retries, and one that adds network delay to a timeout.
+// newMetaViews takes two callbacks. The first asks meta's leader, once, for its latest operation. The second adds network delay to a timeout.
 func newMetaViews(store *meta.Store, lastOperation func(context.Context) (uint64, error), allow func(time.Duration) time.Duration) *metaViews {
 	round := func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), allow(catchUpTimeout))
@@ -70,8 +70,8 @@ func (m *metaViews) toFind(ctx context.Context, has viewTest) (*meta.View, error
 	return m.current(ctx)
 }
 
-// newestToFind catches up with meta's leader, and returns the view. If that fails, an older view that has the wanted object is enough.
-// Administrative calls use it, so that they do not act on a deleted object whose name has been reused.
+// newestToFind catches up with meta's leader, and returns the view. If it cannot catch up, it returns an older view that has the wanted
+// object. Administrative calls use newestToFind. Otherwise they could act on a deleted object whose name has been reused.
 func (m *metaViews) newestToFind(ctx context.Context, has viewTest) (*meta.View, error) {
 	_, err := m.current(ctx)
 	if v := m.store.View(); err == nil || has(v) {

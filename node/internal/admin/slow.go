@@ -21,7 +21,7 @@ import (
 const (
 	defaultSlowPackets = 20
 	maxSlowPackets     = 200
-	// maxSlowOfNode is how many packets each node returns for a key that may see only some repositories. The others are filtered out later.
+	// If a key may see only some repositories, each node returns up to maxSlowOfNode packets. Those that the key may not see are removed later.
 	maxSlowOfNode = 1000
 )
 

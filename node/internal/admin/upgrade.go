@@ -190,8 +190,8 @@ func (a *Admin) EnableUnordered(ctx context.Context) error {
 	return a.requireLevel(ctx, meta.FeatureCostly, "an unordered packet")
 }
 
-// CheckNextSupport fails if a node is too old to publish the follow-up packets of a settlement. It checks the nodes' versions rather than
-// requiring the feature level, because this node's view may lag behind an upgrade. The partition's leader checks the level.
+// CheckNextSupport fails if a node is too old to publish the follow-up packets of a settlement. It does not require the feature level,
+// because this node may not have seen an upgrade yet. It checks the nodes' versions instead. The partition's leader checks the level.
 func (a *Admin) CheckNextSupport() error {
 	v := a.Meta.View()
 	if v.Cluster.FeatureLevel >= meta.FeatureCostly {

@@ -54,8 +54,8 @@ func (a *Admin) DrainZone(ctx context.Context, q *waystationv1.DrainZoneRequest)
 	})
 }
 
-// changeZones applies the edit function to the zone settings and stores them. The function is called several times, and must
-// change nothing if it fails. A dry run comes first, so that a refused or needless request does not raise the feature level.
+// changeZones calls the callback to edit the zone settings, and stores the result. The callback runs several times. If it fails, it must
+// change nothing. The first call is a dry run, so that a refused or needless request does not raise the feature level.
 func (a *Admin) changeZones(ctx context.Context, field string, edit func(*meta.ZoneSettings) error) error {
 	v, err := a.views.current(ctx)
 	if err != nil {
@@ -110,7 +110,7 @@ func (a *Admin) zoneWarning(ctx context.Context, n identity.NodeID, state meta.N
 	}
 }
 
-// zoneCollector exports whether the cluster would survive each zone's loss. A scrape queries all nodes, so only meta's voters export this.
+// zoneCollector exports whether the cluster would survive each zone's loss. Only meta's voters export it, as each scrape queries all nodes.
 type zoneCollector struct {
 	metric.Families
 	admin    *Admin

@@ -37,8 +37,8 @@ func NewCaller(g *access.Gate, rule *access.Rule, local net.Addr, forwardedFor [
 	return g.NewCaller(rule, edge.Of(local), forwardedFor)
 }
 
-// Enter admits an authenticated caller to its namespace, and returns the call's context. named holds the values of the namespace header.
-// For a cluster-wide call, an unknown namespace is not an error. c may be nil if the call names no namespace.
+// Enter admits an authenticated caller to its namespace, and returns the call's context. The argument `named` holds the values of the
+// namespace header. For a cluster-wide call, an unknown namespace is not an error. c may be nil if the call names no namespace.
 func (c *Calls) Enter(ctx context.Context, caller *access.Caller, named []string, clusterWide bool) (_ context.Context, err error) {
 	if caller.Confined() { // before any lookup, which would show what other namespaces exist
 		ref, err := caller.OwnNamespace(named...)

@@ -18,8 +18,8 @@ type Relay interface {
 	// Offer takes ownership of f and answers each packet exactly once, through sink. It does not
 	// wait for the answers.
 	Offer(f *actors.Frame, sink actors.Sink)
-	// Parked reports whether a repository of the default namespace is parked on this node: its actor kept
-	// failing and was stopped. In other namespaces, LocalReads.Repository reports that.
+	// Parked reports whether a repository is parked on this node. A repository is parked when its actor is stopped after repeated failures.
+	// Parked covers only the default namespace. For other namespaces, use LocalReads.Repository.
 	Parked(repo string) bool
 	// Unpark restarts a parked repository on its partition's leader. It reports whether the
 	// repository was parked.

@@ -31,8 +31,8 @@ type deadLetterFilter interface {
 	GetCursor() string
 }
 
-// deadLetterQueryOf converts a filter. Clients prefix the reason with a mark when they use the newer filter fields. If an old node dropped
-// those fields while forwarding, the mark is kept here, so the request is refused instead of running without its filter.
+// deadLetterQueryOf converts a filter. If the newer filter fields are set, it removes wire.NewFilterMark from the reason. If they are not set,
+// an old node may have dropped them. The mark then stays, so that the request is refused instead of running without its filter.
 func deadLetterQueryOf(q deadLetterFilter) query.DeadLetterQuery {
 	reason := q.GetReason()
 	if apijson.HasNewConditions(q) {
@@ -62,8 +62,8 @@ func SplitEndTime(cursor string, untilMs int64) (string, int64) {
 	return cursor, untilMs
 }
 
-// CountDeadLetters counts a group's dead letters by reason and error. The counted period ends at a time from the cluster's clock, which
-// also dates the dead letters, so the client's clock does not matter.
+// CountDeadLetters counts a group's dead letters by reason and error. The end of the counted period comes from the cluster's clock. So do
+// the dead letters' timestamps. The client's clock therefore does not matter.
 func (c *Calls) CountDeadLetters(ctx context.Context, request *waystationv1.CountDeadLettersRequest) (_ *waystationv1.CountDeadLettersResponse, err error) {
 	q, now := deadLetterQueryOf(request), c.delivery.LogTimeMs()
 	if err := q.Check(); err != nil {

@@ -24,8 +24,8 @@ type GRPC struct {
 	scalerStreams  Shares[string] // counts the open streams of each connection; the key is the client's address and port
 }
 
-// NewGRPC returns the gRPC interface for the given Calls. The number limits how many unary requests are read concurrently (0: no limit). It
-// applies once to requests that carry a packet, and once to all others. The server must use the codec of internal/protocol/codec.
+// NewGRPC returns the gRPC interface for the given Calls. The server must use the codec of internal/protocol/codec. The second argument limits
+// how many unary requests are read concurrently (0: no limit). Requests with a packet and requests without one are limited separately.
 func NewGRPC(calls *Calls, arriving int) *GRPC {
 	return &GRPC{calls: calls, publishPermits: NewReadPermits(arriving), otherPermits: NewReadPermits(arriving)}
 }

@@ -276,7 +276,7 @@ func TestWrongKeysSlowNobodyElseDown(t *testing.T) {
 			testkit.Equal(t, "a valid key", []any{limitedPublish(good.ctx, c), time.Since(begin)}, []any{nil, time.Duration(0)})
 		}
 		running.Wait()
-		// Ten queries a second are allowed for all nodes together. Two do not count: the first runs without a pause, and the last after the flood.
+		// All nodes together may ask ten times a second. Subtract two: no pause precedes the first question, and the last comes after the flood.
 		if n := f.gate.Questions(); (n-2)*nodes > 10*seconds || n == 0 || delayed.Load() < 500 {
 			t.Errorf("%d questions by one of %d nodes in %d s, and %d delayed refusals", n, nodes, seconds, delayed.Load())
 		}

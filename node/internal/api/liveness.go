@@ -20,11 +20,11 @@ const (
 	pulseSlack = 1500 * time.Millisecond
 )
 
-// liveness distinguishes a busy worker from a frozen worker. Neither sends requests, and the kernel keeps the connections of both
-// open. But a busy worker still sends pulses, from a thread or process that its handlers cannot block.
+// liveness distinguishes a busy worker from a frozen worker. Neither sends requests, and the kernel keeps the connections of both open.
+// But a busy worker still sends pulses (signs of life), from a thread or process that its handlers cannot block.
 //
-// Pulses are expected only after the first one on a stream. Older clients send none, and a client that cannot send
-// them must not lose its work for that reason.
+// The node expects pulses only after it has received a first pulse on the stream. Some clients, such as older ones, cannot send pulses.
+// They must not lose their work for that reason.
 type liveness struct {
 	lease     time.Duration // the lease duration at the time when the stream was opened
 	heartbeat time.Duration // WorkOpen.heartbeat_ms
@@ -71,8 +71,8 @@ func (v *liveness) mayBeBusy(now time.Time) bool {
 	return v.limit > 0 && (v.lastPulse.IsZero() || v.unheard(now) <= v.pulseInterval()+pulseSlack)
 }
 
-// onCheck updates the state of a silent worker. The argument late is true if a lease renewal is overdue. The argument
-// lapsed is true if the worker has been silent for the whole length of a lease.
+// onCheck updates the state of a silent worker. The argument `late` is true if a lease renewal is overdue. The argument
+// `lapsed` is true if the worker has been silent for the whole length of a lease.
 func (v *liveness) onCheck(now time.Time, late, lapsed bool) {
 	switch unheard := v.unheard(now); {
 	case lapsed,
@@ -84,8 +84,8 @@ func (v *liveness) onCheck(now time.Time, late, lapsed bool) {
 	}
 }
 
-// onClose updates the worker's state when its stream ends. If a silent worker's connection closes, its process has usually exited. But gRPC
-// (pinged = true) also closes a connection whose pings get no answer, so that worker may only be frozen.
+// onClose updates the worker's state when its stream ends. If a silent worker's connection closes, its process has usually exited. But if
+// `pinged` is true, gRPC may have closed the connection because its pings got no answer. The worker may then be frozen rather than gone.
 func (v *liveness) onClose(now time.Time, pinged bool) {
 	switch {
 	case v.state == responsive:

@@ -30,8 +30,8 @@ func UnorderedRepoOf(q PacketRequest) string {
 	return wire.UnorderedRepo(q.GetRepoId(), q.GetPacketId())
 }
 
-// FindPacket calls the callback until it finds a packet. It treats the name first as an id in the repository, then as the id of an unordered packet,
-// and then, if or_sequence is set, as a sequence. No single leader can do this, because the unordered packet is usually in another partition.
+// FindPacket calls the callback until it finds a packet. It tries the name as an ordered packet's id, as an unordered packet's id, and (if
+// or_sequence is set) as a sequence. One leader cannot do all three lookups, because an unordered packet is usually in another partition.
 func FindPacket[T any](q PacketRequest, try func(repo string, name query.PacketName) (T, error)) (T, error) {
 	name, unordered := packetName(q), UnorderedRepoOf(q)
 	if unordered == "" {
@@ -51,8 +51,8 @@ func FindPacket[T any](q PacketRequest, try func(repo string, name query.PacketN
 	return x, unknown
 }
 
-// findPacket looks up a packet for a read: by id, as an unordered packet's id, then as a sequence. The sequence is tried even if the
-// unordered packet's partition is down. A forwarded request tries only the given repository, because the forwarding node tries the rest.
+// findPacket is FindPacket for reads. It tries the name as a sequence even if the unordered packet's partition is down. For a forwarded
+// request, it searches only the given repository, because the forwarding node does the other lookups.
 func findPacket[T any](c *Calls, q PacketRequest, try func(repo string, name query.PacketName) (T, error)) (T, error) {
 	if _, routed := c.relay.(RoutedRelay); !routed {
 		return try(q.GetRepoId(), packetName(q))
@@ -78,8 +78,8 @@ func isUnknownID(err error) bool {
 	return ok && r.Code == refuse.CodeNotFound && r.Field == "packet_id"
 }
 
-// IsNoUnordered reports whether err, from looking up an unordered packet under its derived repository name, means "no such packet". An
-// invalid repo_id counts too: the derived name is longer than the original, and no packet can be stored under an invalid name.
+// IsNoUnordered reports whether err means "no such packet" after the lookup of an unordered packet. It is also true for an invalid
+// repo_id. The lookup adds a suffix to the repository's name, which can make the name too long. No packet is stored under such a name.
 func IsNoUnordered(err error) bool {
 	r, ok := errors.AsType[*refuse.Refusal](err)
 	return isUnknownID(err) || ok && r.Code == refuse.CodeInvalidArgument && r.Field == "repo_id"

@@ -70,8 +70,8 @@ func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actor
 	})
 }
 
-// nameUnordered gives an unordered packet an id, if it has none, and a repository of its own, whose name includes that id. A mirrored or
-// imported packet that already has such a name keeps it, because the ids that an import assigns could make two names collide.
+// nameUnordered gives an unordered packet an id, if it has none. It then derives the packet's own repository name from that id. A mirrored
+// or imported packet keeps a name that is already derived. An import assigns new ids, so deriving the names again could make two collide.
 func (c *Calls) nameUnordered(p *wire.Packet) error {
 	base, err := reponame.Canonical(string(wire.BaseRepo(p.Repo)))
 	switch most := c.limits.RepoID - wire.UnorderedSuffixLen; {
@@ -91,7 +91,7 @@ func (c *Calls) nameUnordered(p *wire.Packet) error {
 	return nil
 }
 
-// checkCompleted refuses a forwarded packet whose id or repository name is not filled in, because the forwarding node is too old to do that.
+// checkCompleted refuses a forwarded packet that lacks its derived id or repository name. An old forwarding node does not fill them in.
 func checkCompleted(p *wire.Packet) *refuse.Refusal {
 	if p.Depth == 0 && len(p.ID) > 0 && (!p.Unordered || wire.IsUnorderedRepo(p.Repo)) {
 		return nil

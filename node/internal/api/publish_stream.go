@@ -168,8 +168,8 @@ func (p *publishStream) readLoop() error {
 	}
 }
 
-// unpack decompresses a frame's compressed packets. The node decompresses at most one large frame per CPU core at a time, because the
-// expanded bytes count against the memory limit only afterwards. Smaller frames do not wait.
+// unpack decompresses a frame's compressed packets. The memory limit covers the expanded bytes only after decompression. So the node
+// decompresses at most one large frame per CPU core at a time. Smaller frames do not wait.
 func (p *publishStream) unpack(f *codec.PublishFrame) {
 	size := wire.StatedSize(f.Packets)
 	if size > largeFrameBytes {

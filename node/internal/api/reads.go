@@ -81,7 +81,7 @@ func (c *Calls) lookupIn(ctx context.Context, spelling string, name query.Packet
 }
 
 const (
-	// A read that waits for a new packet asks the leader for at most leaderWait at a time, because the leader may change.
+	// A read may wait for a new packet. Each of its requests to the leader waits at most for the time leaderWait, as the leader may change.
 	leaderWait = 2 * time.Second
 	// minLeaderWait is the minimum time between two such requests. A leader with an older version answers at once, which would cause a busy loop.
 	minLeaderWait = 50 * time.Millisecond
@@ -152,7 +152,7 @@ func (c *Calls) resolveReadable(ctx context.Context, repo string) (string, error
 	return c.resolve(ctx, repo)
 }
 
-// callLeaderOf forwards a request to the leader of the repository's partition. If this node must serve it, local is true and nothing is sent.
+// callLeaderOf forwards a request to the leader of the repository's partition. It returns true instead if this node must serve the request.
 func (c *Calls) callLeaderOf(ctx context.Context, repo, method string, request proto.Message, response any) (local bool, err error) {
 	if r, ok := c.relay.(RoutedRelay); ok {
 		return r.CallLeaderOf(ctx, repo, method, request, response)
@@ -160,8 +160,8 @@ func (c *Calls) callLeaderOf(ctx context.Context, repo, method string, request p
 	return true, nil
 }
 
-// readAtLeader forwards a read to the leader of the repository's partition, unless this node must serve it. The response stays encoded, so
-// that packets keep their original bytes. It is decoded into check only to validate it.
+// readAtLeader forwards a read to the leader of the repository's partition, unless this node must serve the read. The response is returned
+// encoded, so that packets keep their original bytes. To validate the response, readAtLeader also decodes it into the argument `check`.
 func (c *Calls) readAtLeader(ctx context.Context, repo, method string, request, check proto.Message) (raw *codec.Raw, local bool, err error) {
 	raw = &codec.Raw{}
 	if local, err = c.callLeaderOf(ctx, repo, method, request, raw); local || err != nil {

@@ -19,8 +19,8 @@ import (
 
 // DemandMeter measures demand in the whole cluster, and forecasts it.
 type DemandMeter interface {
-	// Measure returns how many of a group's repositories could be processed at once. It returns an error, never 0, if that is unknown. The
-	// group is in the namespace of ctx. If onlyActive is set, the result need only show whether there is any work.
+	// Measure returns how many of a group's repositories could be processed at once. If that number is unknown, it returns an error, not 0.
+	// The group is in the namespace of ctx. If onlyActive is set, the result only has to show whether there is any work.
 	Measure(ctx context.Context, group string, onlyActive bool) (*peerv1.GroupDemand, error)
 	// Expect returns the highest demand that is forecast within the given duration from now, or 0 if there is no forecast.
 	Expect(ctx context.Context, group string, ahead time.Duration) (uint64, error)

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// Each API call is served by the method with the same name. These types collect the methods by embedding. If two parts have the same
-// method, the one of Calls wins, because the other parts are embedded one level deeper.
+// Each API call is served by the method with the same name. These types collect the methods by embedding. If Calls and another part both
+// have a method, the method of Calls is used, because the other parts are embedded one level deeper.
 type (
 	// service serves the calls that other nodes may forward to this node.
 	service struct {

@@ -11,8 +11,8 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 )
 
-// admitSettlements checks the permissions and rate limit for settlements that publish follow-up packets, and may wait briefly for the rate.
-// It returns the admitted settlements in order, and for each refused settlement a reply with its index in the input.
+// admitSettlements checks the permissions and the rate limit for settlements that publish follow-up packets. The rate limit may delay it
+// briefly. It returns the admitted settlements in order, and a reply for each refused settlement. Each reply has the settlement's index.
 func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement) (admitted []delivery.Settlement, refused []delivery.SettleReply) {
 	first := 0
 	for first < len(list) && len(list[first].Next) == 0 {

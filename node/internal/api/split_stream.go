@@ -18,12 +18,12 @@ import (
 
 // A split stream implements the API call Work over HTTP/1.1, where a client cannot write a request while it reads the response.
 //
-//  1. The worker's first request opens the stream. ServeWork gives it an id, lists it in Streams, and runs the same
-//     workStream as gRPC does. The responses go into the body of that request's answer.
-//  2. Each further message is a separate request with that id. The id begins with the node's id, so any node
-//     can forward the message. Streams.Send blocks until the stream's read loop has received the message.
-//     Nothing is queued, so a stream that has too many unread answers blocks its sender, as flow control would.
-//     Only one waiting message is decoded, because a decoded message can be a hundred times as large as its body.
+//  1. The worker's first request opens the stream. ServeWork gives the stream an id, and lists it in Streams. It then runs the same
+//     workStream as for gRPC. All messages to the worker are written to the response body of this first request.
+//  2. The worker sends each further message as a separate request, with the stream's id. The id begins with the node's id, so any node
+//     can forward the message. Streams.Send blocks until the stream's read loop has received the message. There is no queue. So if the
+//     worker leaves too many answers unread, its requests block, as they would with flow control. If several messages are waiting, only one
+//     is decoded, because a decoded message can be a hundred times as large as the encoded one.
 
 const (
 	// splitKeepAlive is how often a worker's HTTP stream sends an empty response. Clients expect a response at least every 5 s.
@@ -43,7 +43,7 @@ var ErrStreamEnded = &refuse.Refusal{
 
 // ResponseSender sends the responses of a worker's HTTP stream. One goroutine calls it.
 type ResponseSender interface {
-	// Begin sends the stream's id and, unless it is 0, how often the worker must signal that it is alive. The HTTP status is then fixed.
+	// Begin sends the stream's id, and the interval for the worker's pulses unless that is 0. Afterwards the HTTP status cannot change.
 	Begin(id string, pulseInterval time.Duration) error
 	// Send sends a *codec.Raw or a proto.Message. It blocks while the worker does not read.
 	Send(message any) error
@@ -72,7 +72,7 @@ func (c *Calls) SetStreams(s *Streams) { c.streams = s }
 // Streams returns the list of the workers' open HTTP streams.
 func (c *Calls) Streams() *Streams { return c.streams }
 
-// ServeWork serves a worker's HTTP stream until it ends. The first request must have the field Open. It returns nil after a normal end.
+// ServeWork serves a worker's HTTP stream until the stream ends, and returns nil after a normal end. The first request must set Open.
 func (c *Calls) ServeWork(ctx context.Context, first *waystationv1.WorkRequest, out ResponseSender) error {
 	var reader sync.WaitGroup
 	defer reader.Wait()

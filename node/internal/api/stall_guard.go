@@ -16,13 +16,14 @@ import (
 // silent if it has sent nothing between two checks.
 const stallChecksPerLease = 8
 
-// stallGuard wraps a worker's session, and reacts when the worker falls silent. It is used if the worker has set WorkOpen.stall_ms
-// or heartbeat_ms. If stall_ms is set, a handler may block the worker's whole process, so the guard renews half-expired leases while
-// the worker may be busy (see liveness). The guard runs on a timer, because the stream's sender blocks if the worker does not read.
+// stallGuard wraps a worker's session, and reacts when the worker falls silent. It is used if the worker has set WorkOpen.stall_ms or
+// heartbeat_ms. With stall_ms, a handler is allowed to block the worker's whole process, so that the worker cannot renew its leases. While
+// the worker may just be busy (see liveness), the guard renews each lease that is half expired. The guard has its own timer. It cannot use
+// the stream's sending goroutine, because that goroutine blocks if the worker does not read.
 //
-// A silent worker gets no new leases until its next request. Otherwise a frozen worker would get its expired packets
-// again, and use up their attempts. The worker keeps its read-ahead packets, because the node cannot know which packets
-// have started, and the worker may start more before it reads a revocation.
+// A silent worker gets no new leases until its next request. Otherwise a frozen worker would get its expired packets again, and use up
+// their attempts. The node does not revoke the packets that it has sent ahead. It cannot know which of them the worker has started, and the
+// worker may start more before it reads a revocation.
 type stallGuard struct {
 	Session
 	ctx       context.Context // the stream's context; the sender may still be blocked after it ends
@@ -137,13 +138,13 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 	return dst
 }
 
-// localExpiry converts a lease's expiry to local time. Another node's clock may have set it, so it is capped at one lease length from now.
+// localExpiry converts a lease's expiry to local time. The result is at most one lease length from now, in case the nodes' clocks differ.
 func localExpiry(expiresMs int64, length time.Duration, now time.Time) time.Time {
 	return now.Add(min(max(time.UnixMilli(expiresMs).Sub(now), 0), length))
 }
 
-// Settle passes settlements on, and stops renewing the leases that they finish. A lease is finished once its last packet is settled,
-// because a lease's settlements take effect in order. Every outcome except "done" ends a lease early.
+// Settle forwards settlements to the session, and stops renewing each lease that is finished. A lease's settlements take effect in order,
+// so the lease is finished once its last packet is settled. Any outcome other than "done" finishes the lease early.
 func (g *stallGuard) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	type request struct {
 		token repository.Token
@@ -229,8 +230,8 @@ func (g *stallGuard) check() {
 		g.paused = true
 		g.Session.SetCredit(1) // this stops deliveries, because the worker's packets use up the credit even after their leases expire
 	}
-	// Drain the session of an idle, unresponsive worker. Its credit cannot be set to 0, so it would still get a packet. A variant's worker
-	// (such as a canary) must get that packet: only the lease's expiry moves the variant's repositories to the stable workers.
+	// Drain the session of an idle, unresponsive worker. Otherwise it would get another packet, because its credit cannot be set to 0. Skip a
+	// variant's worker (such as a canary). It must get that packet, because only an expired lease moves its repositories to the stable workers.
 	if state == unresponsive && !g.withdrawn && !g.pinged && !g.inVariant && g.worker.limit > 0 && g.Held() == 0 {
 		g.withdrawn = true
 		g.Drain()

@@ -11,9 +11,8 @@ const (
 	unreadLimitWhenFull = 1024
 )
 
-// unreadAnswers counts the answers that clients have not read yet, over all streams. One client may
-// send thousands of packets before it reads. The node must not keep that many answers for each of
-// thousands of clients that never read. A nil *unreadAnswers counts nothing.
+// unreadAnswers counts the answers that clients have not read yet, over all streams. One client may send thousands of packets before it
+// reads an answer. But if thousands of clients never read, the node must not keep that many answers for each. A nil pointer counts nothing.
 type unreadAnswers struct {
 	count     atomic.Int64
 	threshold int64 // unreadThreshold, except in tests

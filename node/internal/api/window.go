@@ -7,9 +7,9 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 )
 
-// Window is the flow control of a stream that answers its client's requests. The stream's reader calls Reserve
-// for each message, and stops reading while too many requests are open. Any goroutine queues an answer, and calls
-// AnsweredAndUnlock. The stream's sender sends the queued answers, and calls Sent, which makes room again.
+// Window is the flow control of a stream that answers its client's requests. The reading goroutine calls Reserve for each message, which
+// blocks while too many requests are open. Any goroutine may queue an answer, and then calls AnsweredAndUnlock. The sending goroutine sends
+// the queued answers. It then calls Sent, which makes room for more requests.
 type Window struct {
 	// Mutex also guards the stream's queued answers.
 	sync.Mutex

@@ -133,7 +133,7 @@ func storeHookEvent(ctx context.Context, cmd *command.Invocation, o *hookOptions
 }
 
 // packetOptions returns the options for building the packet. The hook may be installed several times (for the user and for projects), and
-// each copy gets the event. The options include the --omit patterns of all copies, so that none sends a file that another omits.
+// each copy gets the event. The options include the --omit patterns of all copies. Otherwise one copy could send a file that another omits.
 func (o *hookOptions) packetOptions(cmd *command.Invocation) agenthook.Options {
 	started := cmd.Variable(agenthook.ClaudeProjectVariable)
 	options := agenthook.Options{

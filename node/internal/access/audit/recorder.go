@@ -51,7 +51,7 @@ type Store interface {
 	Append(ctx context.Context, batch uint64, records []meta.AuditRecord) error
 	// AwaitBatch waits until this node can read the batch that it has appended last.
 	AwaitBatch(ctx context.Context, batch uint64)
-	// The two scans visit the stored records, oldest or newest first. AuditExpiresMs returns when the oldest records expire.
+	// The two Scan methods visit the stored records, oldest or newest first. AuditExpiresMs returns the time when the oldest records expire.
 	ScanAudit(from meta.AuditSeq, visit func(meta.AuditSeq, meta.AuditRecord) bool) error
 	ScanAuditBackward(r meta.AuditRange, visit func(meta.AuditSeq, meta.AuditRecord) bool) error
 	AuditExpiresMs() (int64, error)

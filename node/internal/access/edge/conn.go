@@ -1,10 +1,9 @@
-// Package edge accepts the connections of clients: it adds TLS, and limits the connections of addresses
-// that have shown no key. Start with listener.go.
+// Package edge accepts client connections and adds TLS. If an address has not presented a key, its number of connections is limited. Start
+// with listener.go.
 //
-// A connection that lacks TLS or a valid client certificate is not closed. Its calls are refused
-// instead, because a TLS alert does not tell the client's user what to do, and because health checks
-// need no certificate. A client can show a renewed certificate only on a new connection, so a connection is
-// closed when its certificate expires, and soon after that certificate was refused.
+// If a connection lacks TLS or a valid client certificate, it is accepted, but its calls are refused. There are two reasons: a TLS alert
+// would not tell the user what to do, and health checks need no certificate. A client can present a renewed certificate only on a new
+// connection. So a connection is closed when its certificate expires. It is also closed soon after a refusal of its certificate.
 package edge
 
 import (

@@ -21,8 +21,8 @@ type Config struct {
 	HTTP1Refusal string
 	// Strangers is shared by the node's ports.
 	Strangers *Strangers
-	// SpareStrangers is how many unauthenticated connections may exceed the per-address limit, in total over all addresses. This lets a burst
-	// of webhooks through: a webhook counts as unauthenticated while it waits for its turn.
+	// SpareStrangers is how many unauthenticated connections may exceed the per-address limit, in total over all addresses. These spare
+	// connections allow a burst of webhooks, because a webhook counts as unauthenticated while it waits to be processed.
 	SpareStrangers int
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// A client counts as lost once its machine has acknowledged no data for lostAfter. This is shorter than the default lease.
+	// A client counts as lost once its machine has acknowledged no data for the time lostAfter. That time is shorter than the default lease.
 	lostAfter = 22 * time.Second
 	// lostCheckInterval is how often a connection is checked for unacknowledged data.
 	lostCheckInterval = 2 * time.Second
@@ -29,11 +29,11 @@ func (s tcpState) lost() bool {
 	return s.sinceAck >= lostAfter && (unanswered || s.unansweredProbes > 1)
 }
 
-// CloseWhenLost closes the connection if the client's machine stops acknowledging the server's data. The monitoring ends
-// when the returned function is called. The server must write every few seconds. It works only on Linux. c may be nil.
+// CloseWhenLost closes the connection if the client's machine stops acknowledging the server's data. The server must write every few
+// seconds. Call the returned function to stop the monitoring. CloseWhenLost works only on Linux. c may be nil.
 //
-// TCP's keep-alive does not apply while data is in flight, and retransmissions continue for a quarter of an hour.
-// TCP_USER_TIMEOUT would also end the connection of a live client that does not read for a while.
+// TCP's own mechanisms are unsuitable. Keep-alive does not apply while data is in flight, and retransmissions continue for a quarter of an
+// hour. TCP_USER_TIMEOUT would also disconnect a live client that does not read for a while.
 func (c *Conn) CloseWhenLost() (stop func()) {
 	if c == nil {
 		return func() {}

@@ -63,8 +63,8 @@ func (s *Strangers) add(c *Conn) {
 	}
 }
 
-// keepAsSpare keeps c open although its address is over its limit. If too many such connections exist, it returns one to close: the oldest
-// of the address that has the most, so that a flood from one address cannot displace others. The caller holds s.mu.
+// keepAsSpare keeps c open although its address is over its limit. If there are too many such spare connections, it returns one to close.
+// It picks the oldest of the address with the most spare connections, so that a flood cannot displace other addresses. The caller holds s.mu.
 func (s *Strangers) keepAsSpare(source netip.Addr, c *Conn) (displaced *Conn) {
 	limit := c.listener.cfg.SpareStrangers
 	if limit <= 0 {

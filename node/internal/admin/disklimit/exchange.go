@@ -1,11 +1,10 @@
-// Package disklimit enforces a namespace's disk limit across partitions. Apply refuses a packet if
-// the bytes in its own partition and those reported for the others would exceed the limit. An
-// [Exchange] on each node keeps those reports current in the partitions that the node leads.
+// Package disklimit enforces a namespace's disk limit across partitions. When a partition applies a packet, it adds up the namespace's
+// bytes in this partition and the bytes reported for the other partitions. If the sum would exceed the limit, it refuses the packet. An
+// [Exchange] on each node updates the reports in the partitions that the node leads. Reports are exchanged at intervals, so a namespace can
+// exceed its limit by the bytes that are accepted within one interval.
 //
-// Packets that no group waits for do not count against the limit. Instead, the Exchange evicts them while the namespace
-// exceeds its limit (reclaim.go).
-//
-// A namespace can exceed its limit by the bytes that the partitions accept between two exchanges of reports.
+// If no group waits for a packet, the packet is left out of that sum, so it causes no refusal. But it still uses the disk. The Exchange
+// evicts such packets while the namespace's total size exceeds the limit (reclaim.go).
 package disklimit
 
 import (

@@ -43,9 +43,9 @@ func (x *Exchange) reclaim(ctx context.Context, led []int, claimed func() map[na
 	return nil
 }
 
-// planEvictions decides which partitions evict the bytes by which a namespace exceeds its limit. It starts with the partition that has the
-// oldest evictable packets. An even split would evict a packet in every partition for an excess of one byte. All nodes compute the same
-// plan from the same reports. The limits are read from x.partitions[known].
+// planEvictions decides which partitions must evict packets when a namespace exceeds its limit. It starts with the partition that has the
+// oldest evictable packets. It does not split the excess evenly, because one excess byte would then evict a packet in every partition. All
+// nodes compute the same plan from the same reports. The limits are read from x.partitions[known].
 func (x *Exchange) planEvictions(known int, claimed func() map[namespace.ID]uint64) (list []eviction) {
 	type offer struct {
 		partition int

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// pageGroups is how many groups' histories one response to another node holds. A full response is about a megabyte.
+	// pageGroups is the maximum number of group histories in one response to another node. A full response is about a megabyte.
 	pageGroups = 64
 	// copySources is the number of nodes to copy from. One is not enough, because that node may also be new.
 	copySources = 2

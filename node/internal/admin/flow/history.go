@@ -96,7 +96,7 @@ func (h *history) toProto(id uint32) *peerv1.FlowHistory {
 	return x
 }
 
-// merge fills the gaps from another node's history, or from the file. model is x's decoded model, or nil.
+// merge fills the gaps in h from x, which comes from another node or from the file. The second argument is x's decoded model, or nil.
 func (h *history) merge(x *peerv1.FlowHistory, model *forecast.Model) {
 	for _, m := range x.GetHour() {
 		h.hour = append(h.hour, minute{forecast.Minute(m.GetMinute()), m.GetArrived(), m.GetDone(), m.GetFailed(), m.GetUnsettled()})

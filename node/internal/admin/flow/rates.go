@@ -56,14 +56,14 @@ const (
 )
 
 const (
-	// A group counts as keeping up if it can process its waiting packets within keepingUpWork.
+	// A group is keeping up if it can process its waiting packets within the time keepingUpWork.
 	keepingUpWork = 5 * time.Second
 	// A backlog that needs this long or longer to clear does not count as shrinking.
 	never = 30 * 24 * time.Hour
 )
 
 // Outlook says whether an unpaused group keeps up, given its numbers of waiting and leased packets. In the state CatchingUp, it also
-// estimates when the backlog is gone. The estimate uses the rate at which the backlog shrinks, so expired and superseded packets count.
+// estimates the time until the backlog is gone. It uses the backlog's measured decrease, which includes expired and superseded packets.
 func (r Rates) Outlook(waiting, inFlight uint64) (state string, catchUp time.Duration) {
 	switch backlog := float64(waiting); {
 	case r.Done() == 0 && (waiting > 0 && inFlight == 0 || r.Unsettled > 0 && r.Failed() > 0):

@@ -26,8 +26,8 @@ const (
 	minuteRounds = int(time.Minute / sampleInterval)
 	minRounds    = 3
 
-	// A group's history takes about 2 KB, and its forecast model another 13 KB. A group beyond these limits has its current rates, but no
-	// history or no forecast. A place becomes free when another group has been idle for a week.
+	// These limits bound the memory: a group's history takes about 2 KB, and its forecast model another 13 KB. Further groups have current
+	// rates, but lack the history or the forecast. When a group has been idle for a week, its history and model are freed.
 	maxHistories = 10_000
 	maxModels    = 4_000
 )

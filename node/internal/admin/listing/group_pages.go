@@ -55,8 +55,8 @@ func (l *Listings) groupsPage(ctx context.Context, q *waystationv1.ListGroupsReq
 	return out, nil
 }
 
-// visibleGroups returns the sorted groups that the caller may see. A key with neither the monitor nor the work permission must not see
-// packet counts. It gets the groups by name, because the requested order could reveal the counts.
+// visibleGroups returns the sorted groups that the caller may see. Only keys with the monitor or work permission may see packet counts.
+// For other keys, the groups are always sorted by name, because the requested order could reveal the counts.
 func (l *Listings) visibleGroups(ctx context.Context, by string) (rows []*waystationv1.Group, unanswered []uint32, err error) {
 	caller := access.FromContext(ctx)
 	if !caller.Has(access.Monitor | access.Work) {

@@ -16,8 +16,8 @@ import (
 	"github.com/waystation/waystation/node/internal/admin/flow"
 )
 
-// tableLife returns how long the table of all groups and their packet counts is cached. The time grows with the number of groups and with
-// the duration of the last count, so that counting uses little of a busy node's CPU.
+// tableLife returns how long to cache the table of all groups and their packet counts. The result grows with the number of groups, and
+// with the time that the last counting took. This limits the CPU time that a busy node spends on counting.
 func tableLife(groups int, took time.Duration) time.Duration {
 	return min(max(2*time.Second, time.Duration(groups)*10*time.Millisecond, 200*took), 10*time.Second)
 }

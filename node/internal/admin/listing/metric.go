@@ -14,8 +14,8 @@ import (
 const scrapeWait = 500 * time.Millisecond
 
 // AgeCollector exports two metrics for each group: the age of the oldest unsettled packet, and the number of debounced packets. It covers
-// the partitions that this node leads, even if no worker is connected. The function groups lists the groups to export even if they have no
-// packets. The function nowMs returns the log time in Unix milliseconds.
+// the partitions that this node leads, even if no worker is connected. The groups that the callback `groups` returns are exported even if
+// they have no packets. The callback nowMs returns the log time in Unix milliseconds.
 func AgeCollector(census Census, groups func() []string, names namespace.Names, nowMs func() int64) prometheus.Collector {
 	c := &ageCollector{census: census, groups: groups, nowMs: nowMs}
 	c.age = c.Group(names, "waystation_oldest_packet_age_seconds",

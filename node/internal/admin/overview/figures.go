@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// sampleDelayMs is the usual time from the end of a step until all nodes have sampled it.
+	// sampleDelayMs is the usual time from the end of a sampling interval (a step) until all nodes have taken their samples.
 	sampleDelayMs = 500
 	// revisedSteps is how many of the newest points a caller gets again, because a sample may have been late.
 	revisedSteps = 2
@@ -78,7 +78,7 @@ func (o *Overview) askNamespace(ctx context.Context, ns namespace.ID, since int6
 	return nodes, missing(o.cfg.Member, answers)
 }
 
-// restoreFrom is how many nodes a restarted node asks for the samples it has lost. A few suffice, because each node keeps all nodes' samples.
+// A restarted node fetches its lost samples from restoreFrom other nodes. A few suffice, because each node keeps all nodes' samples.
 const restoreFrom = 2
 
 // copySamples fetches the other nodes' new samples into the history. It returns the nodes that did not answer.
@@ -120,7 +120,7 @@ func merge(samples []*peerv1.Sample, step int64, partitions int) *waystationv1.F
 		accepted, settled, refused, led = accepted+s.GetAccepted(), settled+s.GetSettled(), refused+s.GetRefused(), led+int(s.GetLed())
 		receipts, waits = receipts.Plus(s.GetReceipts()), waits.Plus(s.GetWaits())
 		p.OldestSeconds = max(p.OldestSeconds, rounded(float64(s.GetOldestAgeMs())/1000))
-		// Use the most optimistic counts, because a node that is cut off wrongly reports all other nodes as down and all partitions as leaderless.
+		// Use the most optimistic counts. An isolated node reports, wrongly, that all other nodes are down and that no partition has a leader.
 		p.Nodes, p.NodesUp, p.Leaderless = max(p.Nodes, s.GetNodes()), max(p.NodesUp, s.GetNodesUp()), min(p.Leaderless, s.GetLeaderless())
 		p.LackingCopies = min(p.LackingCopies+s.GetLackingCopies(), uint32(partitions))
 	}

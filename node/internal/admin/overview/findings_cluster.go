@@ -18,7 +18,7 @@ import (
 const (
 	oldBackup   = 26 * time.Hour
 	slowReceipt = time.Second
-	// Publish latency is measured over the last receiptsMs. Its 99th percentile counts only if at least minReceipts packets were accepted.
+	// Publish latency is measured over the period receiptsMs. Its 99th percentile is ignored if fewer than minReceipts packets were accepted.
 	receiptsMs, minReceipts = 5 * 60_000, 100
 	// maxStopped limits how many stopped repositories a node reports as findings.
 	maxStopped = 100
@@ -58,8 +58,8 @@ func spansZones(d *waystationv1.DescribeClusterResponse) bool {
 	return len(slices.DeleteFunc(slices.Clone(d.GetZones()), func(z *waystationv1.Zone) bool { return z.GetName() == "" })) > 1
 }
 
-// nodeFindings returns the problems that a node's entry in the cluster description shows. An unhealthy state is reported here only if the
-// node did not answer, because a node that answers reports the problem itself, in more detail.
+// nodeFindings returns a node's problems, based on the cluster's description. It reports an unhealthy state only if the node did not
+// answer. Any node that did answer has reported the problem itself, in more detail.
 func nodeFindings(n *waystationv1.Node, silent bool) (list []*waystationv1.Finding) {
 	switch state := n.GetState(); {
 	case state == "down":

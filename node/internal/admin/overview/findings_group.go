@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// A group counts as behind once a packet has waited for behindMs, as in deploy/prometheus/alerts.yaml. While the backlog
+// A group is behind once a packet has waited for the time behindMs, as in deploy/prometheus/alerts.yaml. While the backlog
 // is growing, the shorter threshold fallingMs applies.
 const behindMs, fallingMs = 5 * 60_000, 60_000
 
@@ -94,7 +94,7 @@ func (c groupCheck) isBehind(oldest *peerv1.InspectedLane) bool {
 	return age >= behindMs || age >= fallingMs && c.falling
 }
 
-// extent returns a sentence on how much else is stuck. repos counts the repositories with this problem, and l is the one stuck longest.
+// extent returns a sentence on what else is stuck. `repos` is the number of repositories with this problem. l has been stuck the longest.
 func (c groupCheck) extent(l *peerv1.InspectedLane, repos uint32) (text string) {
 	switch x := l.GetLane(); {
 	case causeOf(l) == diagnosis.CauseNoWorker: // report packets instead, because the count of repositories is incomplete

@@ -96,7 +96,7 @@ func (h *history) receipts(node identity.NodeID, afterMs int64) (sum metric.Coun
 	return sum
 }
 
-// maxNamespaces limits the namespaces in one step, so that an hour of samples takes at most about 20 MB.
+// maxNamespaces limits the number of namespaces per sampling interval, so that an hour of samples takes at most about 20 MB.
 const maxNamespaces = 2000
 
 // namespaceHistory holds this node's samples for each namespace. They are not copied to other nodes, because there are too many.

@@ -79,7 +79,7 @@ func (o *Overview) stoppedIn(g *repository.GroupConfig) (list []candidate) {
 	return list
 }
 
-// oldestOfEachCause keeps, for each group and cause, a limited number of the oldest lanes. It adds the dropped lanes to the count of the last lane it keeps.
+// oldestOfEachCause keeps the oldest lanes of each group and cause, up to the limit. The last kept lane's count includes the dropped lanes.
 func oldestOfEachCause(all []candidate, limit int) (kept []candidate) {
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.group.ID, b.group.ID), cmp.Compare(a.cause, b.cause), cmp.Compare(a.sinceMs, b.sinceMs), cmp.Compare(a.Repo, b.Repo))
@@ -94,8 +94,8 @@ func oldestOfEachCause(all []candidate, limit int) (kept []candidate) {
 	return kept
 }
 
-// explain finds out why each lane is waiting, and adds it to its group. It skips a lane that a worker is processing, unless its packet is
-// old or waited long for the worker. A busy cluster always has such lanes, and diagnosing them may need a request to every node.
+// explain finds out why each lane is waiting, and adds the lane to its group. A busy cluster always has lanes that a worker is processing,
+// and a diagnosis may need a request to every node. So explain skips those lanes, unless the packet is old or waited long for the worker.
 func (o *Overview) explain(ctx context.Context, lanes []candidate, now int64, groups inspectedGroups) {
 	lanes = slices.DeleteFunc(lanes, func(c candidate) bool {
 		return c.cause == diagnosis.CauseInWork && now-c.sinceMs < behindMs && c.LeasedMs-c.sinceMs < fallingMs

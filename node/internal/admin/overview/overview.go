@@ -1,9 +1,9 @@
-// Package overview reports the cluster's health: the findings (findings.go), a group's stuck repositories (stuck.go),
-// and the figures of the last hour (figures.go).
+// Package overview reports the cluster's health: its problems (findings.go), a group's stuck repositories (stuck.go), and the traffic and
+// latency of the last hour (figures.go).
 //
-// Each node reports on itself and on the partitions that it leads (inspect.go, sampler.go), and the node that is asked
-// merges the reports. None of this needs a majority, so it also works during an outage, and says what is missing.
-// Callers share a result for a short time (shared.go), so that more open consoles do not cause more load.
+// Each node reports on itself and on the partitions that it leads (inspect.go, sampler.go). The node that the client calls merges these
+// reports. No majority is needed, so the overview also works during an outage. It then says which reports are missing. Callers share a
+// result for a short time (shared.go), so that the load does not grow with the number of open consoles.
 package overview
 
 import (
@@ -67,7 +67,7 @@ type Overview struct {
 }
 
 const (
-	// shareFor is how long an answer is cached. The time grows with the number of groups that have work, because their check costs more.
+	// shareFor is how long an answer is cached. The time grows with the number of groups that have work, because each makes the answer costlier.
 	shareFor, sharePerGroup, maxShare = 2 * time.Second, 10 * time.Millisecond, 10 * time.Second
 	// askTimeout is how long a node has to answer. The node may first wait for a scan of its partitions, and then for the list of workers.
 	askTimeout = watchWait + member.ReportTimeout + 500*time.Millisecond

@@ -12,7 +12,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// All nodes take their samples at the same multiples of log time, so that the samples can be added.
+// All nodes take their samples when the log time reaches a multiple of the step, so that samples from different nodes can be summed.
 const (
 	stepMs          = 5000
 	namespaceStepMs = 6 * stepMs

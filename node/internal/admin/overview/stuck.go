@@ -68,7 +68,7 @@ func (o *Overview) inspectEverywhere(ctx context.Context, q *peerv1.InspectReque
 	return x
 }
 
-// compareLanes sorts the lanes that only lack a worker after the other stuck lanes, because there can be a million, which would hide the rest.
+// compareLanes sorts lanes that only lack a worker after the other stuck lanes. Otherwise a million such lanes could hide the others.
 func compareLanes(a, b *peerv1.InspectedLane) int {
 	rank := func(l *peerv1.InspectedLane) int {
 		if c := causeOf(l); c == diagnosis.CauseNoWorker {

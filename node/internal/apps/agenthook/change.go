@@ -13,8 +13,8 @@ type hunk struct {
 	Lines              []string
 }
 
-// change is an edit as Claude Code reports it. Claude Code replaces CRLF with LF in the original text, and in the hunks
-// it also replaces leading tabs with spaces. It reports a file that was empty as created.
+// The type change is an edit as Claude Code reports it. Claude Code replaces CRLF with LF in the original text. In the hunks, it also
+// replaces leading tabs with spaces. If the file was empty before the edit, Claude Code reports that the file was created.
 type change struct {
 	original lazyString
 	written  lazyString // the new content if the whole file was written, otherwise nil
@@ -132,8 +132,8 @@ func (r *restorer) oldLine(shown, now string) string {
 	return withReturns(line, max(returnsOf(line), returnsOf(now)))
 }
 
-// restore prefers the exact line from the file to the line that the agent has shown, if they differ only in indentation and CRs. A larger
-// difference means that another hook, such as a formatter, has changed the file since, so the agent's line is returned.
+// restore returns the file's exact line if it differs from the agent's version only in indentation and CRs. Otherwise it returns the
+// agent's version. In that case another hook, such as a formatter, has changed the file after the edit.
 func restore(shown, exact string) string {
 	bare := func(line string) string { return strings.TrimLeft(withReturns(line, 0), " \t") }
 	if exact != "" && bare(exact) == bare(shown) {

@@ -40,7 +40,7 @@ var credentialFormats = []credentialFormat{
 	{
 		"named-secret", "password secret token bearer apikey api_key api-key access_key secret_key secret_key_base accountkey",
 		lazy.Regexp(`^["']?[ \t:=>]{1,40}["']?([\w/+-]{20,})(?:[^\w/+.(-]|\.\s|$)`), func(g []string) bool {
-			// Require three separate runs of digits, because they are common in random secrets but rare in identifiers.
+			// Require three separate groups of digits. Random secrets usually have that many, and identifiers rarely do.
 			return len(strings.FieldsFunc(g[1], func(r rune) bool { return r < '0' || r > '9' })) >= 3
 		},
 	},

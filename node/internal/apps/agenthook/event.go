@@ -66,7 +66,7 @@ type Options struct {
 	Projects []string
 	// Private lists file patterns in addition to the built-in patterns. The content of a matching file is not sent.
 	Private []string
-	// Allowed lists patterns of files to send even if they look private, unless they match Private. "*" also allows the agent's messages.
+	// Allowed lists patterns of files to send even if they look private. The list Private overrides it. "*" also allows the agent's messages.
 	Allowed []string
 	// If AllowIgnored is true, a file's content is sent even if Git ignores the file.
 	AllowIgnored bool
@@ -112,8 +112,8 @@ func (e *Event) Packet(o Options) (client.Packet, error) {
 	return client.Packet{RepoID: o.Repo, PacketID: e.packetID(o.Notes), Kind: e.kind, Metadata: metadata, Content: []byte(content), CreatedAt: time.Now()}, nil
 }
 
-// packetID returns an id that is the same in every installed copy of the hook, so that the node stores the event only once. Every copy
-// sends every event: the agent may not load all copies, and events that were split between outboxes would lose their order.
+// packetID returns an id that is the same in every installed copy of the hook, so that the node stores the event only once. Every copy must
+// send every event, because the agent might load only some copies. Also, events would lose their order if they were split between outboxes.
 func (e *Event) packetID(notes Notes) string {
 	if e.kind == kindTurn {
 		notes.removeOld()

@@ -46,7 +46,7 @@ func (o Options) allows(at location) bool {
 	return slices.Contains(o.Allowed, "*") || at.path != "" && matchesAny(o.Allowed, at.pathsOf(at.target)...)
 }
 
-// withholds returns why the file's content must not be sent, or "". It judges by the path alone.
+// withholds returns the reason why the file's content must not be sent, or "". It looks only at the file's path.
 func (o Options) withholds(at location) string {
 	paths := slices.Concat(at.pathsOf(at.target), at.pathsOf(at.alias), []string{filepath.Base(at.alias)})
 	switch {

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// Refs under packetRefs protect commits from git gc. There is one for each branch or tag, and it points to the commit of its last packet.
+	// Refs under packetRefs protect commits from git gc. Each branch or tag has one such ref, which points to the commit of its last packet.
 	packetRefs = "refs/packets/"
 	// Refs under standInRefs point to commits that were rebuilt from a diff, and so have another id. Each ref is named after the original id.
 	standInRefs = "refs/stand-ins/"
-	// idleFile marks a clone whose last use ended cleanly. The file is missing during a use, and after an interrupted use.
+	// idleFile exists if the clone's last user finished cleanly. The file is missing while the clone is in use, and after an interruption.
 	idleFile = "idle"
 )
 
@@ -132,8 +132,8 @@ func (c *clone) peel(ctx context.Context, name string) string {
 	return c.resolve(ctx, name+"^{commit}")
 }
 
-// find returns the id of the named commit, or "" unless the clone has the commit with all its files and ancestors. Some of them may be
-// missing if a fetch was interrupted, or if a bundle arrived without its base commit.
+// find returns the id of the named commit if the clone has the commit with all its files and ancestors. Otherwise it returns "". Files or
+// ancestors may be missing if a fetch was interrupted, or if a bundle arrived without its base commit.
 func (c *clone) find(ctx context.Context, name string) string {
 	id := c.peel(ctx, name)
 	if id == "" || !isComplete(ctx, c.git(), id) {

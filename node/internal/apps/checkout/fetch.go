@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// fetchedFile stores when the last fetch from the origin began. Packets that were accepted before that time trigger no new fetch. Failed
-// fetches count too, so that an origin that hangs delays only the first packet of a backlog.
+// fetchedFile stores the time when the last fetch from the origin began. Packets that were accepted before that time trigger no new fetch.
+// The time is stored even if the fetch fails. Otherwise an unresponsive origin would delay every packet of a backlog.
 const fetchedFile = "fetched-at"
 
-// refresh fetches from the origin even though the commit is cached, because the commit may have new tags. If the packet is for a tag that
-// the clone lacks, the fetch must succeed. Otherwise errors are ignored, and a fetch since the packet's arrival is enough.
+// refresh fetches from the origin even though the commit is cached, because the commit may have new tags. If the clone lacks the packet's
+// tag, the fetch must succeed. In all other cases, refresh ignores errors, and does nothing if a fetch began after the packet arrived.
 func (c *clone) refresh(ctx context.Context, p *push, isTag bool) error {
 	if c.origin == "" {
 		return nil

@@ -93,7 +93,7 @@ func packet(content string, metadata ...string) *client.Delivery {
 	return d
 }
 
-// shows checks out a packet, runs a script in the worktree, and checks the script's output.
+// The helper `shows` checks out a packet, runs a script in the worktree, and verifies the script's output.
 func (f *fixture) shows(c *checkout.Cache, d *client.Delivery, script, want string) {
 	f.Helper()
 	w, err := c.Checkout(f.Context(), d)
@@ -107,7 +107,7 @@ const (
 	retried = false
 )
 
-// fails checks that checking out a packet returns the expected error and leaves no worktree behind.
+// The helper `fails` verifies that a packet's checkout returns the expected error and leaves no worktree behind.
 func (f *fixture) fails(c *checkout.Cache, d *client.Delivery, isDead bool, says string) {
 	f.Helper()
 	_, err := c.Checkout(f.Context(), d)

@@ -76,13 +76,13 @@ func (g git) reading(input []byte) git {
 // output returns git's standard output without the final newline. If git fails, the error includes git's message.
 func (g git) output(ctx context.Context, args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
-	// Run gc in the foreground, so that it ends while the clone is locked. Pack unreachable objects, or their number would trigger gc again.
+	// Run gc in the foreground, so that it ends while the clone is locked. Pack unreachable objects; otherwise they would trigger gc again.
 	settings := []string{"-c", "core.hooksPath=" + os.DevNull, "-c", "gc.autoDetach=false", "-c", "gc.cruftPacks=true"}
 	cmd := exec.CommandContext(ctx, "git", append(settings, args...)...)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = g.dir, g.env, stopDelay
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(g.input), &stdout, &stderr
 	detach(cmd)
-	// Ignore the error if git itself succeeded, because a child process, such as a shared SSH connection, may keep git's output open.
+	// Run also fails if a child process, such as a shared SSH connection, keeps git's output open. So ignore the error if git succeeded.
 	if err := cmd.Run(); err != nil && (cmd.ProcessState == nil || !cmd.ProcessState.Success()) {
 		if message := strings.Join(strings.Fields(stderr.String()), " "); message != "" {
 			return "", fmt.Errorf("git %s: %s", args[0], excerpt.Of(message, maxGitError))

@@ -51,8 +51,8 @@ func parsePush(d *client.Delivery) (*push, error) {
 	if isZero(p.base) {
 		p.base = ""
 	}
-	// The tree's id is compared with the result of applying the diff, to detect incomplete diffs. Our own senders' diffs are always complete,
-	// so skip the check for them. It can fail wrongly: a diff cannot reproduce an empty subtree, or a mode written as 040000.
+	// To detect an incomplete diff, p.tree is compared with the tree that the diff produces. That check can reject a correct diff, because a
+	// diff cannot reproduce an empty subtree or a mode written as 040000. So skip the check for our own senders, whose diffs are always complete.
 	if ownSender.MatchString(d.PacketID) {
 		p.tree = ""
 	}

@@ -12,7 +12,7 @@ import (
 const (
 	// shallowFile is the file in which git lists the commits whose parents are missing.
 	shallowFile = "shallow"
-	// The file is hidden under this name during `git clone --shared`. From a shallow source, git would copy all objects instead of sharing them.
+	// shallowFile gets this name during `git clone --shared`. Otherwise git would see a shallow source, and copy objects instead of sharing them.
 	hiddenShallowFile = "shallow.hidden"
 )
 

@@ -26,8 +26,8 @@ func (c *clone) hasTag(ctx context.Context, p *push) bool {
 	return c.resolve(ctx, p.ref) == p.value || c.peel(ctx, p.ref) == p.value
 }
 
-// setTag creates the packet's tag in a worktree. The tag points to the given commit. If the clone has no origin, the tag is also
-// stored in the clone for later packets. Otherwise the clone stays unchanged, because senders must not override the origin's tags.
+// setTag creates the packet's tag in a worktree. The tag points to the given commit. If the clone has no origin, the tag is also stored in
+// the clone for later packets. A clone with an origin stays unchanged, because senders must not override the origin's tags.
 func (c *clone) setTag(ctx context.Context, p *push, id, worktree string) error {
 	if c.origin != "" && c.hasTag(ctx, p) {
 		return nil
@@ -43,7 +43,7 @@ func (c *clone) setTag(ctx context.Context, p *push, id, worktree string) error 
 }
 
 // tagValue returns the object that the packet's tag must point to. If the clone lacks the annotated tag's object, tagValue rebuilds it from
-// the metadata. A lightweight tag would not do: `git describe` ignores those, and chooses among a commit's tags by their dates.
+// the metadata. `git describe` needs that object: it ignores lightweight tags, and uses the dates to choose among a commit's tags.
 func (c *clone) tagValue(ctx context.Context, p *push, id string) (string, error) {
 	if c.resolve(ctx, p.value) == "" {
 		_, _ = c.unbundle(ctx, p) // c.obtain does not unpack the bundle if the commit is cached; after an error, the tag is rebuilt below

@@ -23,7 +23,7 @@ func TestTagOfACachedCommit(t *testing.T) {
 	const describe = "git describe; git rev-parse v2.0"
 	f.shows(c, fromCI, describe, "v2.0\n"+tag)
 
-	// Move the tag at the origin. A later packet must see the moved tag, but the packet that announced the tag must still see it as it was sent.
+	// Move the tag at the origin. A later packet must see the moved tag. The packet that announced the tag must still see the old value.
 	f.sh("git tag -f v2.0 HEAD^; git push -qf origin v2.0")
 	f.shows(c, packet("", "new", id), "git rev-parse v2.0", first)
 	f.shows(c, fromHook, describe, "v2.0\n"+tag)

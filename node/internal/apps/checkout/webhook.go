@@ -18,8 +18,8 @@ import (
 // maxTextBytes limits the length of a commit's author and subject in the metadata. `git install` uses the same limit.
 const maxTextBytes = 256
 
-// pushEvent has the fields that the push webhooks of GitHub, GitLab and Gitea share. The commit is taken from After: the other fields that
-// name it may be null, or may already show a later push.
+// pushEvent has the fields that are common to the push webhooks of GitHub, GitLab and Gitea. The commit's id is taken from the field After.
+// Other fields also name the commit, but they may be null, or may already show a later push.
 type pushEvent struct {
 	Ref    string `json:"ref"`
 	Before string `json:"before"`

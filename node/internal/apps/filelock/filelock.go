@@ -19,8 +19,8 @@ func TryShared(f *os.File) (bool, error) { return try(f, false) }
 // Unlock releases the lock at once, even if a child process has inherited f.
 func Unlock(f *os.File) { _ = unlock(f) } // if this fails, closing the file releases the lock
 
-// Await calls a function until it reports success or an error. The pauses between calls grow up to maxPause. When ctx ends,
-// Await makes one last call before returning the error of ctx, because the process may have been suspended while it waited.
+// Await calls the callback until the callback reports success or an error. The pauses between calls grow up to maxPause. When ctx ends,
+// Await tries once more before it returns ctx's error, because the process may have been suspended for most of the waiting time.
 func Await(ctx context.Context, maxPause time.Duration, try func() (bool, error)) error {
 	for pause := (cadence.Backoff{Min: 100 * time.Microsecond, Max: maxPause}); ; cadence.Sleep(ctx, pause.Next()) {
 		if done, err := try(); done || err != nil {

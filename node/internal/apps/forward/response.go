@@ -21,7 +21,7 @@ const maxDiscardBytes = 256 << 10
 // closeWait is how long a response may stay open after the last event of a chat completion.
 const closeWait = 2 * time.Second
 
-// reply holds a response's body. A long body is truncated, but stays one byte longer than the largest allowed result.
+// reply holds a response's body. A long body is truncated to the largest allowed result plus one byte, so the excess can be detected.
 type reply struct {
 	provider.Answer
 	body []byte
@@ -95,8 +95,8 @@ type serviceDownError struct{ error }
 
 func (e *serviceDownError) Unwrap() error { return e.error }
 
-// IsServiceDown reports whether an error from Handler means that the service is down. This is the case if the service did not respond, or failed
-// repeatedly on the packet. It is also the case after a 5xx status, a status in Config.FallbackStatus, or a 2xx response that has no answer.
+// IsServiceDown reports whether an error from Handler means that the service is down. It is true if the service did not respond, or failed
+// repeatedly on the packet. It is also true after a 5xx status, a status in Config.FallbackStatus, or a 2xx response without an answer.
 func IsServiceDown(err error) bool {
 	return errors.As(err, new(*serviceDownError))
 }

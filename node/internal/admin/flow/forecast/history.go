@@ -6,7 +6,7 @@ import "math"
 const (
 	hour = 60
 	day  = 24 * hour
-	// span is how many recent minutes the model needs: the 70 minutes of input for a forecast that was made ten minutes ago.
+	// span is how many recent minutes the model needs. It learns from a forecast made ten minutes ago, which had 70 minutes of input.
 	span = hour + 2*Horizon
 	days = 7
 	kept = days*day + span

@@ -19,7 +19,7 @@ type Line [Horizon]float64
 const (
 	// trustDecay fades out old errors, so that the model's accuracy is judged mostly by the last three days.
 	trustDecay = 1 - 1.0/(3*day)
-	// The model is used only if its error is below trustedRatio times the error of repeating the newest value. A smaller gain may be luck.
+	// The model is used only if its error, divided by the error of repeating the newest value, is below trustedRatio. Smaller gains may be luck.
 	trustedRatio = 0.98
 )
 
@@ -39,8 +39,8 @@ type state struct {
 	Learned int64
 }
 
-// Observe adds the value of a minute that has ended. Skipped minutes, negative values and NaN become gaps. If the
-// minute is earlier than the newest minute, the clock was set back, so the later values are dropped.
+// Observe adds the value of a minute that has ended. Skipped minutes, negative values and NaN become gaps. If the given minute is
+// earlier than the newest minute, Observe assumes that the clock was set back, and drops the values of the later minutes.
 func (m *Model) Observe(at Minute, value float64) {
 	s := &m.s
 	s.History.moveTo(at)

@@ -65,8 +65,8 @@ func (w *window) signals(at, ahead int) signals {
 	}
 }
 
-// ceiling returns the upper limit of a forecast, which is 0 in an idle period. The limit is twice the maximum of the
-// recent values, the value of an hour earlier, and the usual value at that time of day.
+// ceiling returns the upper limit of a forecast. It takes the highest recent value, the value an hour before the predicted minute, and the
+// usual value at that time of day. The limit is twice the largest of these three, so it is 0 in an idle period.
 func (w *window) ceiling(ahead int) float64 {
 	return 2 * max(slices.Max(w.values[now-Horizon:]), w.values[now+ahead-hour], w.usual[now+ahead])
 }
