@@ -61,7 +61,7 @@ func (g *groupPlanner) survivesZones(voters []storage.ReplicaID) bool {
 }
 
 // spreadVoters picks the first n candidates that together keep a majority after the loss of any one zone, and returns
-// them sorted. ok is false if no such set exists, or if the desired voters would not survive the loss of a zone either.
+// them sorted. ok is false if no such set exists. It is also false if the placement map's own voters cannot survive the loss of a zone.
 func (g *groupPlanner) spreadVoters(candidates []storage.ReplicaID, n int) (voters []storage.ReplicaID, ok bool) {
 	inZone := map[string]int{}
 	for _, id := range candidates {

@@ -40,8 +40,8 @@ func choose(nodes []*memberNode, n int, compare func(a, b *memberNode) int) (cho
 	return chosen
 }
 
-// byZoneShare compares two nodes. It prefers the node whose zone has fewer chosen nodes. The zones' preference matters only between zones
-// from which no node has been chosen. So a change of preference moves no replica if every zone already has a replica.
+// byZoneShare sorts a node first if fewer nodes were chosen from its zone. The operator's order of zones decides only between zones
+// without a chosen node. So when every zone has a replica, a change of that order moves no replica.
 func byZoneShare(a, b *memberNode) int {
 	if a.zone.chosen+b.zone.chosen == 0 {
 		return cmp.Compare(a.zone.preference, b.zone.preference)

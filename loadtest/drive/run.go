@@ -43,8 +43,8 @@ type Config struct {
 	Live     bool
 }
 
-// Run runs a test. It returns an error only if the test could not be completed. Violated promises
-// are part of the report. The report has notes even after an error.
+// Run runs a test. It returns an error only if the test could not be completed. A lost or doubled packet is no error,
+// but part of the report. After an error, the report has only its Notes, which say what the test could not clean up.
 func Run(ctx context.Context, cfg Config) (report.Report, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

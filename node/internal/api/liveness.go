@@ -66,7 +66,7 @@ func (v *liveness) unheard(now time.Time) time.Duration {
 	return min(now.Sub(v.lastRequest), now.Sub(v.lastPulse))
 }
 
-// mayBeBusy reports whether a silent worker may be busy rather than frozen. Only then does the node renew the worker's leases.
+// mayBeBusy reports whether a silent worker may be busy rather than frozen. The node renews a silent worker's leases only if it may be busy.
 func (v *liveness) mayBeBusy(now time.Time) bool {
 	return v.limit > 0 && (v.lastPulse.IsZero() || v.unheard(now) <= v.pulseInterval()+pulseSlack)
 }

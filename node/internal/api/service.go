@@ -31,7 +31,7 @@ type (
 	managementCalls struct{ waystationv1.WaystationServer }
 )
 
-// Unimplemented answers every API call with "unimplemented". Its extra level of embedding lets a struct's other embedded parts override it.
+// Unimplemented answers every API call with "unimplemented". It is a wrapper because Go prefers the methods of less deeply embedded types, so real handlers win.
 type Unimplemented struct {
 	waystationv1.UnimplementedWaystationServer
 }

@@ -102,7 +102,7 @@ type Valued struct {
 	ValuedExtras
 }
 
-// ValuedExtras are optional fields of a packet's record for superseding. They require LevelCombined, and are zero for most packets.
+// ValuedExtras are optional facts that help to decide which of two packets with the same value is newer. They require LevelCombined, and are zero for most packets.
 type ValuedExtras struct {
 	Age   wire.Place // the packet from which this packet inherits its age; zero if this packet was sent directly
 	TTLMs uint64

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
-// An entry may examine EvictionsPerEntry stored packets, and EvictionsPerPacket more for each packet
-// that it publishes. If that is not enough, the packet is refused, and the search continues when the packet is resent.
+// A full repository makes room by evicting packets that no group waits for. One entry may examine EvictionsPerEntry stored packets, plus
+// EvictionsPerPacket for each new packet. If it finds too little room, the new packet is refused, and a resend continues the search.
 const (
 	EvictionsPerEntry  = 4096
 	EvictionsPerPacket = 4

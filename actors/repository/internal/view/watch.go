@@ -119,7 +119,7 @@ func (m *View) WatchLane(id record.GroupID, repo string, now int64) (x WatchedLa
 		return x, err
 	}
 	err = m.watchPriorities(g, repo, &x)
-	// Run two steps, because Count reaches the dead letters only after the waiting packets. A parked lane has few waiting packets.
+	// Count reads the waiting packets first, and then the dead letters. Two steps reach the dead letters of a parked lane, because few of its packets wait.
 	for step := 0; step < 2 && err == nil && (x.Failures > 0 || x.BehindDueMs != 0 || x.DeadLetter.Seq != 0); step++ {
 		err = m.Count(&x.Count, watchedRecords)
 	}

@@ -51,7 +51,7 @@ type Config struct {
 	Warn func(d *client.Delivery, text string)
 	// If HoldGroup is true, deliveries to the whole group pause when the service returns 429 or is down.
 	HoldGroup bool
-	// OutageGrace applies while it is unclear whether the packet or the service is at fault. For this time, failures use up no attempts.
+	// OutageGrace is how long failures use up no attempts while it is unclear whether the packet or the service is at fault.
 	OutageGrace time.Duration
 	// If StreamOutput is true, the body of a 2xx response is copied to the packet's live output as it arrives.
 	StreamOutput bool

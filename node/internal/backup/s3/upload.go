@@ -151,8 +151,8 @@ func (b *Bucket) AbortUploads(ctx context.Context, prefix string, match func(key
 		return b.wrap("list the unfinished uploads in", prefix, err)
 	}
 	if len(uploads) == 0 && prefix != "" {
-		// MinIO treats a prefix as a whole key, so ask again without a prefix: MinIO then lists all uploads on one page. Ignore an
-		// error: other services may refuse to list the whole bucket, but their first answer was already complete.
+		// MinIO finds only an upload whose key equals the prefix. Without a prefix, it lists all uploads on one page. Other services
+		// may refuse this second request. That error is ignored, because those services have already listed all matches.
 		page, _ := b.listUploadsPage(ctx, url.Values{})
 		uploads = page.Upload
 	}

@@ -75,7 +75,7 @@ class Session:
         raise NotImplementedError
 
     def paused_for(self, now: float) -> float:
-        """Return the seconds until the pause ends. Return 0 if there is no pause, or infinity if that is unknown."""
+        """Return the seconds until the pause ends: 0 if there is no pause, and infinity if its end is unknown."""
         raise NotImplementedError
 
     def offer(self, now: float) -> None:
