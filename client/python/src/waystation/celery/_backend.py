@@ -229,7 +229,7 @@ class Backend(BaseBackend):  # type: ignore[misc]
         return list(values.values()) if header is None else self._arrange(header, values)
 
     def _arrange(self, result: Any, values: dict[str, Any]) -> Any:
-        """Return the values in the nested shape of the chord's groups. Read a stored result only if `values` lacks it."""
+        """Return the values, nested like the chord's groups. Read a stored result only if `values` lacks it."""
         if isinstance(result, GroupResult):
             return [self._arrange(child, values) for child in result.results]
         if result.id in values:
