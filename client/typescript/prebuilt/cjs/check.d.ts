@@ -1,6 +1,6 @@
 /** Throws if an option has an unknown name. */
 export declare function checkOptions(options: unknown, known: ReadonlySet<string>): void;
-/** Throws unless the value has one of the iterator symbols in `ways`. Strings and bytes are rejected, because they are not lists of packets. */
+/** Throws unless `value` is an object that has one of the given iterator symbols. Strings and bytes are rejected. */
 export declare function checkIterable(field: string, value: unknown, ways: symbol[]): void;
 /** Returns `value` if it is a number from `min` to `max`, and throws otherwise. */
 export declare function checkNumber(field: string, value: unknown, min: number, max: number): number;

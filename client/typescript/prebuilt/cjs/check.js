@@ -20,7 +20,7 @@ function checkOptions(options, known) {
             throw (0, errors_js_1.invalid)(name, `there is no such option: use ${[...known].join(", ")}`);
     }
 }
-/** Throws unless the value has one of the iterator symbols in `ways`. Strings and bytes are rejected, because they are not lists of packets. */
+/** Throws unless `value` is an object that has one of the given iterator symbols. Strings and bytes are rejected. */
 function checkIterable(field, value, ways) {
     if (typeof value === "object" && value !== null && !isBytes(value) && ways.some((way) => way in value))
         return;

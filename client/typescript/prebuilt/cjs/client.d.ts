@@ -15,13 +15,13 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
     /** How long a publish or another call keeps trying. Default: 60 s. Pass `Infinity` to retry without a limit. */
     timeoutMs?: number | undefined;
     /**
-     * A stable name for this publisher. Its first publish fences every earlier process that uses the same name. The name does not
-     * deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
+     * A stable name for this publisher. After this client's first publish, the cluster refuses packets from earlier processes with
+     * that name. The name does not deduplicate packets across restarts. For that, set each packet's `id`. Default: a random name.
      */
     producer?: string | undefined;
-    /** The window is full once this many packets wait for their receipts. Default: 4,096. */
+    /** How many packets may wait for their receipts before the client counts as full. Default: 4,096. */
     window?: number | undefined;
-    /** The window is also full once this many bytes of content wait for receipts. Default: 64 MiB. */
+    /** How many bytes of content may wait for receipts before the client counts as full. Default: 64 MiB. */
     windowBytes?: number | undefined;
 }
 export interface PublishOptions extends PacketOptions, CallOptions {
@@ -50,8 +50,8 @@ export declare class Client {
      */
     constructor(address?: string | readonly string[], options?: ClientOptions);
     /**
-     * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined, and a repository's packets
-     * are stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
+     * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined. A repository's packets are
+     * stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
      * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
      */
     publish(repo: string, content: Content, options?: PublishOptions): Promise<Receipt>;
@@ -61,15 +61,15 @@ export declare class Client {
      */
     publishBatch(repo: string, items: Iterable<BatchItem>, options?: CallOptions): Promise<Receipt[]>;
     /**
-     * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way to publish.
-     * The packets may belong to different repositories, and are read only while the window has room. If a packet fails, no later packet
-     * of its repository is accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError.
-     * `timeoutMs` applies to each packet.
+     * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way
+     * to publish. The packets may belong to different repositories, and are read only while fewer than `window` packets
+     * wait for receipts. If a packet fails, no later packet of its repository is accepted. The call then stops reading,
+     * waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies to each packet.
      */
     publishMany(packets: Iterable<RepoPacket> | AsyncIterable<RepoPacket>, options?: PublishManyOptions): Promise<number>;
-    /** Whether the window is full. `publish` still queues packets then, so a loop that publishes should await `room()`. */
+    /** Whether too many packets or bytes wait for receipts. `publish` still queues more, so a loop should await `room()`. */
     get full(): boolean;
-    /** Resolves once the window is not full. */
+    /** Resolves once the packets that wait for receipts are below the limits `window` and `windowBytes`. */
     room(options?: Pick<CallOptions, "signal">): Promise<void>;
     /** Resolves once each packet that was published so far has its receipt or its error. Errors go to the packets' own promises. */
     flush(options?: Pick<CallOptions, "signal">): Promise<void>;
@@ -98,18 +98,19 @@ export declare class Client {
     /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
     deadLetters(group: string, options?: Omit<ListDeadLettersRequest, "cursor"> & CallOptions): AsyncGenerator<DeadLetter, void>;
     /**
-     * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run one
-     * at a time and in order. Resolves when the worker has drained: after `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or
-     * `close`. It reconnects automatically. It rejects only if a node refuses the worker permanently, or if the worker stops before the node has answered.
+     * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run
+     * one at a time and in order. The worker stops on `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or `close`. It
+     * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
+     * if a node refuses the worker permanently, or if the worker stops before the node has answered.
      */
     work(group: string, handler: Handler, options?: WorkOptions): Promise<void>;
-    /** Like `work`, but each call gets up to `maxBatch` consecutive packets of one repository. */
+    /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
     workBatch(group: string, handler: BatchHandler, options?: WorkOptions): Promise<void>;
-    /** Like `work`, but each call gets up to `size` packets of different repositories. */
+    /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
     workAcross(group: string, handler: AcrossHandler, options?: AcrossOptions): Promise<void>;
     /**
-     * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after `timeoutMs`.
-     * A program needs to call this only if it ends with `process.exit`.
+     * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after
+     * `timeoutMs`. A program needs to call this method only if the program ends with `process.exit`.
      */
     close(options?: Pick<CallOptions, "timeoutMs">): Promise<void>;
     [Symbol.asyncDispose](): Promise<void>;

@@ -16,9 +16,8 @@ export declare class WaystationError extends Error {
     readonly detail: string;
     /** How long the client should wait before a retry. It is 0 if the node asked for no delay. */
     readonly retryAfterMs: number;
-    /** The position that the node expects next. It is set only if the code is `GAP`. */
+    /** With the code `GAP`, an earlier packet of this producer is missing. This is the packet number that the node expects next. */
     readonly expectedSequence: number;
-    /** The error that has led to this one, if any. */
     cause?: unknown;
     constructor(code: string, message: string, details?: ErrorDetails);
     /** Whether the same request may succeed later. */
@@ -44,7 +43,7 @@ export declare class UnavailableError extends WaystationError {
 export declare class OutcomeUnknownError extends WaystationError {
     name: string;
 }
-/** Another process has opened the same producer name. */
+/** Another process has started to publish under the same producer name, so this client's packets are refused. */
 export declare class FencedError extends WaystationError {
     name: string;
 }
@@ -64,7 +63,6 @@ export declare class PermissionDeniedError extends WaystationError {
 export declare class ClosedError extends WaystationError {
     name: string;
 }
-/** Returns an error of the class that belongs to the code. */
 export declare function errorOf(code: string, message: string, details?: ErrorDetails): WaystationError;
 export declare function invalid(field: string, message: string): WaystationError;
 export declare function closedError(): WaystationError;

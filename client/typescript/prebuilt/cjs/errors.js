@@ -17,7 +17,7 @@ class WaystationError extends Error {
     detail;
     /** How long the client should wait before a retry. It is 0 if the node asked for no delay. */
     retryAfterMs;
-    /** The position that the node expects next. It is set only if the code is `GAP`. */
+    /** With the code `GAP`, an earlier packet of this producer is missing. This is the packet number that the node expects next. */
     expectedSequence;
     constructor(code, message, details = {}) {
         super(details.field ? `${details.field}: ${message}` : message, "cause" in details ? { cause: details.cause } : undefined);
@@ -58,7 +58,7 @@ class OutcomeUnknownError extends WaystationError {
     name = "OutcomeUnknownError";
 }
 exports.OutcomeUnknownError = OutcomeUnknownError;
-/** Another process has opened the same producer name. */
+/** Another process has started to publish under the same producer name, so this client's packets are refused. */
 class FencedError extends WaystationError {
     name = "FencedError";
 }
@@ -95,7 +95,6 @@ const CLASSES = new Map([
     ["PERMISSION_DENIED", PermissionDeniedError],
     ["CLOSED", ClosedError],
 ]);
-/** Returns an error of the class that belongs to the code. */
 function errorOf(code, message, details) {
     return new (CLASSES.get(code) ?? WaystationError)(code, message, details);
 }

@@ -10,5 +10,5 @@ export type PooledHandler = (input: Packet | Packet[]) => Promise<unknown>;
  * replaced, even if it is in an endless loop. A relative path is resolved from the working directory.
  */
 export declare function threads(module: string | URL, options?: PoolOptions): PooledHandler;
-/** Like `threads`, but uses child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
+/** Runs a module's handler in child processes. The worker survives a handler that crashes, hangs or runs out of memory. */
 export declare function processes(module: string | URL, options?: PoolOptions): PooledHandler;

@@ -64,9 +64,9 @@ function listenersOf(signal) {
     return set;
 }
 /**
- * Calls `expire` after `ms` milliseconds, and returns a cancel function. A timer that fires late waits a little longer,
- * so that answers that arrived while the event loop was blocked are read first.
- * If `background` is true, the timer does not keep the process alive.
+ * Calls `expire` after `ms` milliseconds, and returns a cancel function. If the timer fires late, the event loop was
+ * blocked. The call of `expire` is then delayed a little, so that waiting answers are read first. If `background` is
+ * true, the timer does not keep the process alive.
  */
 function watchdog(ms, expire, background = false) {
     if (ms > MAX_TIMER_MS)

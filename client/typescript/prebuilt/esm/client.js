@@ -62,7 +62,7 @@ export class Client {
         this.#publisher = new Publisher(this.#connection, this.#window, producer);
         this.admin = new Admin(({ idempotent, lasts, ...request }, given = {}) => {
             checkCall(given, CALL_OPTIONS);
-            // A cancel that comes too late gets the status 409. The caller receives that as a normal result.
+            // Cancelling a packet that is already settled gets the status 409. Return that as a result, not as an error.
             const accept = request.method === "DELETE" && request.path.includes("/packets/") ? 409 : undefined;
             const patience = lasts ? { silenceMs: given.timeoutMs ?? Infinity } : {};
             return this.#connection.json({ ...request, accept, ...patience }, { ...given, repeatable: idempotent });
@@ -70,8 +70,8 @@ export class Client {
         this.#workers = new Workers(this.#connection, this.#compression, () => this.flush(), tracing);
     }
     /**
-     * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined, and a repository's packets
-     * are stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
+     * Publishes a packet, and resolves once it is durable. Calls that are not awaited are pipelined. A repository's packets are
+     * stored exactly once, in the order of the calls. The content is copied immediately. Failures are retried for `timeoutMs`.
      * After an OutcomeUnknownError or an abort, the packet may have been stored. After any other error, it was not stored.
      */
     publish(repo, content, options = NO_OPTIONS) {
@@ -115,10 +115,10 @@ export class Client {
         return publishBatch(this.#publisher, packets, options);
     }
     /**
-     * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way to publish.
-     * The packets may belong to different repositories, and are read only while the window has room. If a packet fails, no later packet
-     * of its repository is accepted. The call then stops reading, waits for the other packets, and rejects with an UnsentError.
-     * `timeoutMs` applies to each packet.
+     * Publishes all packets of an iterable, and resolves with their number once all are durable. This is the fastest way
+     * to publish. The packets may belong to different repositories, and are read only while fewer than `window` packets
+     * wait for receipts. If a packet fails, no later packet of its repository is accepted. The call then stops reading,
+     * waits for the other packets, and rejects with an UnsentError. `timeoutMs` applies to each packet.
      */
     async publishMany(packets, options = {}) {
         checkCall(options, PUBLISH_MANY_OPTIONS);
@@ -131,11 +131,11 @@ export class Client {
         };
         return publishMany(this.#publisher, this.#window, packets, encode, options);
     }
-    /** Whether the window is full. `publish` still queues packets then, so a loop that publishes should await `room()`. */
+    /** Whether too many packets or bytes wait for receipts. `publish` still queues more, so a loop should await `room()`. */
     get full() {
         return this.#window.full;
     }
-    /** Resolves once the window is not full. */
+    /** Resolves once the packets that wait for receipts are below the limits `window` and `windowBytes`. */
     async room(options = NO_OPTIONS) {
         checkCall(options, WAIT_OPTIONS);
         await this.#window.room(options.signal);
@@ -193,24 +193,25 @@ export class Client {
         } while (cursor);
     }
     /**
-     * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run one
-     * at a time and in order. Resolves when the worker has drained: after `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or
-     * `close`. It reconnects automatically. It rejects only if a node refuses the worker permanently, or if the worker stops before the node has answered.
+     * Calls the handler for each packet of a group, and creates the group if necessary. The packets of a repository run
+     * one at a time and in order. The worker stops on `signal`, SIGTERM, SIGINT, `exitWhenEmptyMs` or `close`. It
+     * reconnects automatically. The promise resolves once the worker has finished its packets. The promise rejects only
+     * if a node refuses the worker permanently, or if the worker stops before the node has answered.
      */
     work(group, handler, options = {}) {
         return this.#workers.work(group, handler, options);
     }
-    /** Like `work`, but each call gets up to `maxBatch` consecutive packets of one repository. */
+    /** Runs a worker whose handler gets up to `maxBatch` consecutive packets of one repository in each call. */
     workBatch(group, handler, options = {}) {
         return this.#workers.workBatch(group, handler, options);
     }
-    /** Like `work`, but each call gets up to `size` packets of different repositories. */
+    /** Runs a worker whose handler gets up to `size` packets of different repositories in each call. */
     workAcross(group, handler, options = {}) {
         return this.#workers.workAcross(group, handler, options);
     }
     /**
-     * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after `timeoutMs`.
-     * A program needs to call this only if it ends with `process.exit`.
+     * Drains the workers, sends the queued packets, and ends all other calls. A packet fails if it has no receipt after
+     * `timeoutMs`. A program needs to call this method only if the program ends with `process.exit`.
      */
     async close(options = {}) {
         checkOptions(options, CLOSE_OPTIONS);

@@ -12,7 +12,7 @@ import { childProgram, Member, startProcess, startThread } from "./work/pool/mem
 export function threads(module, options = {}) {
     return pooled(startThread, module, options);
 }
-/** Like `threads`, but uses child processes. The worker then also survives a handler that crashes, hangs in native code or runs out of memory. */
+/** Runs a module's handler in child processes. The worker survives a handler that crashes, hangs or runs out of memory. */
 export function processes(module, options = {}) {
     return pooled(startProcess, module, options);
 }
@@ -26,7 +26,7 @@ function pooled(start, module, options) {
     const pool = new Pool(url, () => start(program, [url, options.export ?? "default"]));
     return Object.assign((input) => pool.call(input), { [OPEN]: (calls) => pool.open(calls) });
 }
-/** A pool of threads or processes. A call uses an idle member or starts a new one, so the workers' concurrency limits the pool's size. */
+/** A pool of threads or processes. It has no size limit of its own: a handler call starts a new one if none is idle. */
 class Pool {
     url;
     start;
@@ -60,7 +60,7 @@ class Pool {
             this.idle.push(member);
         }
     }
-    /** Starts a member for a waiting call. The call's time limit restarts afterwards, because loading the handler may be slow. */
+    /** Starts a thread or process for a waiting call. Loading the handler may be slow, so the call's time limit restarts afterwards. */
     async replace(packets) {
         try {
             for (const packet of packets)

@@ -1,7 +1,6 @@
 import { Nodes } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses } from "./platform.js";
 import { type Settings } from "./settings.js";
-/** The description of one HTTP request to a node. */
 export interface Request {
     method: "GET" | "POST" | "DELETE";
     /** The escaped path, including the query. */
@@ -46,7 +45,7 @@ export declare class Connection {
     /** A signal that aborts with a ClosedError when the client is closed. */
     get closed(): AbortSignal;
     get pulses(): Pulses | undefined;
-    /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
+    /** The address of the node to use. It changes if that node fails or a nearer one answers. Await the first probes before reading it. */
     get address(): string;
     /** Records that an address has failed, and switches to the next node unless another request has already switched. */
     failed(address: string): void;
@@ -62,9 +61,9 @@ export declare class Connection {
      * body. Both this method and reading the body can throw a WaystationError, or the reason of the request's signal.
      */
     stream(address: string, request: Request): Promise<HttpResponse>;
-    /** Like `stream`, but returns the whole body. */
+    /** Sends one request to one node, and returns the whole response body. */
     send(address: string, request: Request): Promise<Uint8Array>;
-    /** Like `send`, but parses the body. */
+    /** Sends one request to one node, and parses the response as JSON. */
     jsonAt<T>(address: string, request: Request): Promise<T>;
     /**
      * Calls `attempt` with one node after another, until it succeeds, fails permanently or times out. After an unknown

@@ -42,7 +42,7 @@ class Connection {
     get pulses() {
         return this.transport.pulses;
     }
-    /** The address of the node to use. It changes when that node fails or a nearer node answers. Await `nodes.measure` first. */
+    /** The address of the node to use. It changes if that node fails or a nearer one answers. Await the first probes before reading it. */
     get address() {
         return this.nodes.pick(this.current % this.addresses.length);
     }
@@ -189,11 +189,11 @@ class Connection {
             return response;
         throw (0, failures_js_1.errorFromResponse)(address, response, await (0, bytes_js_1.readAll)(response.body, MAX_ANSWER));
     }
-    /** Like `stream`, but returns the whole body. */
+    /** Sends one request to one node, and returns the whole response body. */
     async send(address, request) {
         return (0, bytes_js_1.readAll)((await this.stream(address, request)).body, MAX_ANSWER);
     }
-    /** Like `send`, but parses the body. */
+    /** Sends one request to one node, and parses the response as JSON. */
     async jsonAt(address, request) {
         return parseJson(await this.send(address, request));
     }

@@ -29,7 +29,7 @@ exports.nodePlatform = {
     },
     zstd: zstdCompressSync && zstdDecompressSync && {
         compress: (content) => zstdCompressSync(content),
-        // Small frames get a small `chunkSize`, because each result keeps its whole chunk in memory.
+        // A result keeps zlib's whole output buffer (`chunkSize`) in memory, so use a small buffer for a small zstd frame.
         decompress: (content, maxBytes) => (0, zstd_js_1.decodeFrames)(content, maxBytes, (frame, maxOutputLength) => zstdDecompressSync(frame, { maxOutputLength, chunkSize: Math.min(8 * frame.length, zlib.constants.Z_DEFAULT_CHUNK) })),
     },
     isolate: context_js_1.isolate,
@@ -68,7 +68,7 @@ class NodeTransport {
                 this.certificates = loadCertificates(tls);
             }
             catch {
-                // The files are being replaced. The previous certificates are usually still valid.
+                // The certificate files may be in the middle of an update. Use the previous certificates, which are usually still valid.
             }
             return connect({ ...options, secureContext: this.certificates?.context }, callback);
         };
@@ -95,7 +95,8 @@ class NodeTransport {
             }));
         });
         request.end(body);
-        // `destroy` gets no error argument. If the response has just ended, the socket has no listener, and that error would be uncaught.
+        // Pass no error to `destroy`. An error would crash the process just after the response has ended, when the socket
+        // has no error listener.
         return { response, mayHaveArrived: () => connected, abort: () => request.destroy() };
     }
     close() {

@@ -2,8 +2,8 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.startPulseThread = startPulseThread;
 exports.repeatInThread = repeatInThread;
-// Sends pulses, which tell a node that a silent worker is busy and not frozen. A separate thread sends the pulses of all streams.
-// The thread keeps running while the event loop is blocked, but stops when the whole process is suspended.
+// Sends pulses: messages that tell a node that a worker's process still runs. A separate thread sends the pulses of all
+// streams. The thread keeps running while the event loop is blocked, but stops when the whole process is suspended.
 const node_worker_threads_1 = require("node:worker_threads");
 /** The thread's source code. It is a string, so that bundlers neither drop nor rewrite it. */
 const PROGRAM = `
@@ -38,14 +38,14 @@ const waiting = new Map();
 /** Starts the pulse thread if it is not running yet. The thread does not keep the process alive. */
 function startPulseThread() {
     return (started ??= new Promise((resolve, reject) => {
-        // The application's loaders and preloaded modules must not run a second time.
+        // Clear the flags and NODE_OPTIONS, so that the application's loaders and preloaded modules do not run again in the thread.
         thread = new node_worker_threads_1.Worker(PROGRAM, { eval: true, execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } });
         thread.on("message", (path) => (path === "" ? resolve() : waiting.get(path)?.()));
         thread.on("error", reject).on("exit", () => (thread = started = undefined));
         thread.unref();
     }));
 }
-/** See `Pulses.repeat`. The certificates are PEM texts. */
+/** Repeats the request in the pulse thread until `signal` aborts. Resolves after the first request. The certificates are PEM texts. */
 function repeatInThread(request, certificates, intervalMs, signal) {
     const { path } = request;
     if (thread === undefined || signal.aborted)

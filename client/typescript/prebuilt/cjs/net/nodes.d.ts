@@ -44,9 +44,9 @@ export declare class Nodes {
     at(address: string): Node;
     /** Returns the address of the first near, healthy node. The search starts at index `from`. If no node qualifies, it prefers a node that answers. */
     pick(from: number): string;
-    /** Makes `pick` prefer any other node for a few seconds. */
+    /** Prefers any other node to this address for a few seconds. */
     avoid(address: string): void;
-    /** If `pick` still needs measurements, returns a promise that resolves when they are complete. Otherwise returns undefined. */
+    /** Returns a promise that resolves once the first probes have measured the nodes, or undefined if there is no need to wait. */
     measure(): Promise<void> | undefined;
     /** Probes the nodes for as long as there are requests. */
     watch(): void;

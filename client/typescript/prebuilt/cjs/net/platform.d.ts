@@ -25,7 +25,7 @@ export interface HttpResponse {
     header(name: string): string | undefined;
     /** The chunks of the body. Ending the iteration early closes the connection. */
     body: AsyncIterable<Uint8Array>;
-    /** Reads the body without backpressure, which is much cheaper than a loop over `body`. `take` must not throw. */
+    /** Passes each chunk to the callback, which must not throw. There is no backpressure, so this is much cheaper than iterating. */
     forEach(take: (chunk: Uint8Array) => void): Promise<void>;
 }
 /** A request in progress. */
@@ -37,7 +37,7 @@ export interface Exchange {
     /** Aborts the request. `response` then rejects. If the headers have already arrived, reading the body fails instead. */
     abort(): void;
 }
-/** Repeats requests even while the event loop is blocked. */
+/** Sends keep-alive requests (pulses) from another thread, so that they continue while the event loop is blocked. */
 export interface Pulses {
     /** Resolves when `repeat` is ready for use. Rejects if pulses cannot be sent. */
     start(): Promise<void>;
@@ -45,7 +45,7 @@ export interface Pulses {
     repeat(request: HttpRequest, intervalMs: number, signal: AbortSignal): Promise<void>;
 }
 export interface Transport {
-    /** The sender of pulses. It is undefined if the runtime has no threads. */
+    /** Sends keep-alive requests while the event loop is blocked. It is undefined if the runtime has no threads. */
     readonly pulses?: Pulses;
     /** Sends a request. If `background` is true and the runtime supports it, the request does not keep the process alive. */
     send(request: HttpRequest, background: boolean): Exchange;

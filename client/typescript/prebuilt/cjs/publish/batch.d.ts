@@ -11,7 +11,7 @@ export declare class BatchError extends WaystationError {
     constructor(cause: WaystationError, receipts: Receipt[]);
 }
 /**
- * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
- * that were already sent, because it accepts positions only without gaps.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later
+ * packets that were already sent, because it accepts no gap in the packet numbers.
  */
 export declare function publishBatch(publisher: Publisher, packets: Encoded[], options: CallOptions): Promise<Receipt[]>;

@@ -15,8 +15,8 @@ class BatchError extends errors_js_1.WaystationError {
 }
 exports.BatchError = BatchError;
 /**
- * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
- * that were already sent, because it accepts positions only without gaps.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later
+ * packets that were already sent, because it accepts no gap in the packet numbers.
  */
 function publishBatch(publisher, packets, options) {
     return new Promise((resolve, reject) => {

@@ -22,11 +22,12 @@ class Encoder {
     encode(repo, content, options) {
         (0, packet_js_1.checkRepo)(repo, options.unordered);
         (0, packet_js_1.checkContent)(content);
-        // An unordered packet has no position, so the node needs an id to recognize a resend.
+        // The node recognizes a resent packet by its number. An unordered packet is not numbered, so it needs an id instead.
         if (options.unordered && !options.id && !options.idByContent)
             options = { ...options, id: (0, bytes_js_1.randomName)() };
         const send = this.tracing?.send(repo, content, options);
-        // Normalize the name, because the node stores all Unicode spellings in one repository but counts their positions separately.
+        // Normalize the name. The node stores all Unicode spellings of a name in one repository, but it tracks packet
+        // numbers for each spelling.
         if (NOT_ASCII.test(repo))
             repo = repo.normalize("NFC");
         try {

@@ -1,6 +1,6 @@
 import { type Outgoing, type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
-/** For each producer and repository, the node remembers the receipts of this many positions. */
+/** The limit on one repository's unconfirmed packets. A node remembers this many receipts, so it recognizes any resend. */
 export declare const MAX_IN_FLIGHT = 1024;
 /** A packet that waits for its receipt. */
 export interface Entry extends Outgoing {
@@ -11,7 +11,7 @@ export interface Entry extends Outgoing {
     inFlight: boolean;
     /** Whether an earlier try may have been accepted, or may still be on its way to the node. */
     maybeAccepted: boolean;
-    /** Whether the caller has received a receipt or an error. An ended entry stays in the lane while later packets depend on its position. */
+    /** Whether the caller has received a receipt or an error. The packet may stay queued, to leave no gap before later packets. */
     ended: boolean;
 }
 /** A callback that receives an entry's outcome, unless the entry has already ended. The callback must set `entry.ended`. */
@@ -26,16 +26,16 @@ export declare class Lane<E extends Entry> {
     refusal: Refusal | undefined;
     /** The longest delay that the last answer asked for. */
     askedMs: number;
-    /** Whether the node has refused this lane's epoch because it knows a higher epoch of the producer. */
+    /** Whether the node has refused the packets because their producer name was opened again, with a higher epoch. */
     fenced: boolean;
     private hole;
     private next;
     private limit;
     private sent;
     private untidy;
-    /** Epoch 0 means that the lane must get an epoch before it sends. `positioned` is false for the lane of an unordered packet. */
+    /** The epoch is the generation of the packet numbers; 0 means none yet. `positioned` is false if packets are not numbered. */
     constructor(epoch: number, positioned: boolean);
-    /** Notifies the lane that one of its entries was withdrawn. */
+    /** Records that a caller has given up a queued packet, so that the next step removes the packet. */
     withdrawn(): void;
     /** Returns the lane's next action. Call it only while the lane has no request in flight. */
     step(): "nothing" | "epoch" | "send";
@@ -48,6 +48,6 @@ export declare class Lane<E extends Entry> {
     private refused;
     /** Adjusts the number of packets in a request. The number falls while the node refuses packets because of load. */
     private adaptLimit;
-    /** Removes ended entries. An entry that may have been accepted stays until the outcomes of all later packets are known. */
+    /** Removes finished packets. A packet that may have been stored is kept while a later packet has an unknown outcome. */
     private tidy;
 }

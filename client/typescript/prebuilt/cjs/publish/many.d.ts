@@ -25,5 +25,5 @@ export declare class UnsentError extends WaystationError {
         error: Error;
     }[], taken: number);
 }
-/** Publishes a source's packets, and pauses while the window is full. It uses two shared callbacks, which is cheaper than a promise per packet. */
+/** Publishes all packets of an iterable, and pauses while too many are unconfirmed. For speed, it creates no promise per packet. */
 export declare function publishMany<T>(publisher: Publisher, window: Window, source: Iterable<T> | AsyncIterable<T>, encode: (item: T) => Encoded, options: PublishManyOptions): Promise<number>;

@@ -21,7 +21,7 @@ class UnsentError extends errors_js_1.WaystationError {
     }
 }
 exports.UnsentError = UnsentError;
-/** Publishes a source's packets, and pauses while the window is full. It uses two shared callbacks, which is cheaper than a promise per packet. */
+/** Publishes all packets of an iterable, and pauses while too many are unconfirmed. For speed, it creates no promise per packet. */
 async function publishMany(publisher, window, source, encode, options) {
     const { signal, onReceipt } = options;
     const failures = [];
@@ -39,7 +39,7 @@ async function publishMany(publisher, window, source, encode, options) {
         record(error, index);
         if (withdrawing)
             return;
-        // Withdraw the repository's later packets. Even if they were already sent, the node refuses them after this failure.
+        // Withdraw the repository's later packets. The node refuses any that were already sent, because their numbering now has a gap.
         withdrawing = true;
         for (const later of lane.entries)
             if (later.reject === failed && later.index > index)

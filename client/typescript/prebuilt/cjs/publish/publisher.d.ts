@@ -19,7 +19,7 @@ export interface Pending extends Entry {
 }
 declare class RepoLane extends Lane<Pending> implements Routed {
     readonly repo: string;
-    /** Whether the lane is queued for a node, in flight, or waiting. The code that ends this state must call `advance`. */
+    /** Whether the lane is waiting to send, sending or backing off. Whatever ends that activity must call `advance`. */
     busy: boolean;
     partition: number;
     layout: string;
@@ -30,7 +30,7 @@ export declare class Publisher {
     private readonly window;
     private readonly producer;
     private readonly sender;
-    /** The lane of each repository. Idle lanes are kept, because they store the repository's next position. */
+    /** The send queue (lane) of each repository. An empty queue is kept, because it stores the repository's next packet number. */
     private readonly lanes;
     private evictAt;
     private readonly active;
@@ -51,7 +51,7 @@ export declare class Publisher {
     close(): void;
     private awaitBytes;
     private laneOf;
-    /** Removes idle lanes, which later restart under a higher epoch. Lanes stay if the producer name is stable, because the cluster issues its epochs. */
+    /** Forgets idle repositories. Their numbering must then restart in a higher epoch. Only a producer with a random name can pick epochs. */
     private evictIdleLanes;
     private advance;
     private nextEpoch;
@@ -60,7 +60,7 @@ export declare class Publisher {
     private backOff;
     private schedulePump;
     private pump;
-    /** Builds one frame from the first lanes of a queue. */
+    /** Builds one request from the packets of the first repositories in a node's queue. */
     private gather;
     private distribute;
     private readonly finish;

@@ -3,18 +3,18 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Publisher = void 0;
 // The publishing pipeline
 //
-// The packets of a repository must be stored in order and exactly once, despite failures. Thousands must be in flight, because each
-// receipt waits for an fsync on a majority of the replicas. If one repository's packets are refused, other repositories must not wait.
+// The packets of a repository must be stored in order and exactly once, despite failures. Thousands of packets must be in flight, because
+// each receipt waits for an fsync on a majority of the replicas. If one repository's packets are refused, other repositories must not wait.
 //
-// 1. The encoder checks and encodes the packet before the caller's publish call returns.
-//  2. `push` counts it in the window, and appends it to the lane of its repository (lane.ts).
-//  3. `pump` runs once the caller's task has ended, so the packets of one task share requests without a timer. It queues
-//     each ready lane for the node that the router names, and gathers the lanes of a node into frames.
-//  4. The sender posts a frame, and returns a result for each packet. Meanwhile its lanes collect their next packets.
-// 5. Each lane processes its results. Then `advance` starts the lane's next step: sending, backing off, or getting a new epoch.
+//  1. The encoder checks and encodes the packet before the caller's publish call returns.
+//  2. `push` counts the packet against the limit on unconfirmed packets, and appends it to its repository's queue, the lane (lane.ts).
+//  3. `pump` runs after the caller's task has ended, so the packets of one task can share requests without a timer. The router chooses a
+//     node for each ready lane. `pump` then gathers the packets for each node into requests (frames).
+//  4. The sender posts a frame, and returns a result for each packet. Meanwhile the frame's lanes collect their next packets.
+//  5. Each lane processes its results. Then `advance` starts the lane's next step: sending, backing off, or getting a new epoch.
 //
-// While packets wait, the timer for their deadlines keeps the process alive. So a program that ends normally sends them,
-// or gets their errors. An idle publisher has no timer and no request.
+// While packets wait, the timer for their deadlines keeps the process alive. So a program does not end normally until each packet is stored
+// or has failed. An idle publisher has no timer and no request.
 const errors_js_1 = require("../errors.js");
 const timing_js_1 = require("../timing.js");
 const lane_js_1 = require("./lane.js");
@@ -24,7 +24,7 @@ const MAX_REQUESTS_PER_NODE = 8;
 const MAX_REQUESTS_PER_FAR_NODE = 32;
 const FAR_ROUND_TRIP_MS = 10;
 const MAX_FRAME_BYTES = 4 << 20;
-/** No further lane is added to a frame that has reached one of these limits, so that several frames can be in flight. */
+/** A request that has reached one of these limits takes no more repositories, so that several requests can be in flight. */
 const FULL_FRAME_PACKETS = 512;
 const FULL_FRAME_BYTES = 1 << 20;
 /** The longest back-off after failures other than overload. It is short because a new leader is elected within about a second. */
@@ -33,7 +33,7 @@ const MAX_LANES = 1 << 16;
 const NO_BYTES = new Uint8Array();
 class RepoLane extends lane_js_1.Lane {
     repo;
-    /** Whether the lane is queued for a node, in flight, or waiting. The code that ends this state must call `advance`. */
+    /** Whether the lane is waiting to send, sending or backing off. Whatever ends that activity must call `advance`. */
     busy = false;
     partition = 0;
     layout = "";
@@ -47,7 +47,7 @@ class Publisher {
     window;
     producer;
     sender;
-    /** The lane of each repository. Idle lanes are kept, because they store the repository's next position. */
+    /** The send queue (lane) of each repository. An empty queue is kept, because it stores the repository's next packet number. */
     lanes = new Map();
     evictAt = MAX_LANES;
     active = new Set();
@@ -122,7 +122,7 @@ class Publisher {
         this.lanes.set(repo, lane);
         return lane;
     }
-    /** Removes idle lanes, which later restart under a higher epoch. Lanes stay if the producer name is stable, because the cluster issues its epochs. */
+    /** Forgets idle repositories. Their numbering must then restart in a higher epoch. Only a producer with a random name can pick epochs. */
     evictIdleLanes() {
         for (const [name, lane] of this.producer.stableName === undefined ? this.lanes : []) {
             if (this.active.has(lane))
@@ -153,7 +153,7 @@ class Publisher {
             this.advance(lane);
         }
         else if (lane.fenced && !producer.awaitsEpoch) {
-            // This client is not waiting for a new epoch, so the higher epoch belongs to another process.
+            // The node knows a higher epoch of our producer name. This client has not requested that epoch, so another process uses the name.
             this.connection.platform.defer(() => this.fail(lane, producer.fencedError()));
         }
         else {
@@ -218,7 +218,7 @@ class Publisher {
             }
         }
     }
-    /** Builds one frame from the first lanes of a queue. */
+    /** Builds one request from the packets of the first repositories in a node's queue. */
     gather(queue) {
         const frame = [];
         const lanes = [];

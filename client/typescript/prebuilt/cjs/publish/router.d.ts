@@ -1,6 +1,6 @@
 import type { Connection } from "../net/connection.js";
 import { type Routes } from "../wire/publish.js";
-/** A repository and its cached partition. The partition is valid while `layout` equals the router's layout. */
+/** A repository and its cached partition. `layout` records the hash seed and partition count for which the cache is valid. */
 export interface Routed {
     /** The repository's name, or "" for a packet that may go to any node. */
     readonly repo: string;
@@ -19,15 +19,15 @@ export declare class Router {
     private advertised;
     private clusterId;
     private seed;
-    /** Identifies the seed and the number of partitions. */
+    /** The hash seed and the number of partitions, as text. Cached partitions are invalid once it changes. */
     private layout;
     private leaders;
     private refreshAt;
     constructor(connection: Connection);
-    /** Whether the next request should ask for the routes. */
+    /** Whether the next request should ask which nodes lead the partitions. */
     get stale(): boolean;
     addressFor(lane: Routed): string;
-    /** Records the routes that the node at `address` has sent. */
+    /** Records the partitions' leaders, as reported by the node at `address`. */
     learn(address: string, routes: Routes): void;
     /** Marks an address as unreachable. The address is not used until it answers a probe, unless no other node is known. */
     failed(address: string): void;
@@ -36,7 +36,7 @@ export declare class Router {
     /** For each partition, keeps the leader that has the higher term, because a node may report outdated leaders. */
     private mergeLeaders;
     private identify;
-    /** Requests the routes from the selected addresses, by sending an empty frame to each. */
+    /** Asks the selected addresses for their node ids and the partitions' leaders, by sending each a request without packets. */
     private probe;
     private target;
 }

@@ -18,14 +18,14 @@ class Router {
     advertised = [];
     clusterId = "";
     seed = 0n;
-    /** Identifies the seed and the number of partitions. */
+    /** The hash seed and the number of partitions, as text. Cached partitions are invalid once it changes. */
     layout = "";
     leaders = [];
     refreshAt = 0;
     constructor(connection) {
         this.connection = connection;
     }
-    /** Whether the next request should ask for the routes. */
+    /** Whether the next request should ask which nodes lead the partitions. */
     get stale() {
         return performance.now() >= this.refreshAt;
     }
@@ -42,9 +42,9 @@ class Router {
         const { address, nodes } = this.connection;
         return this.targets.get(address)?.nodeId || nodes.at(address).inOrder ? address : (this.addressOfNode.values().next().value ?? address);
     }
-    /** Records the routes that the node at `address` has sent. */
+    /** Records the partitions' leaders, as reported by the node at `address`. */
     learn(address, routes) {
-        // Accept a new cluster id only from a configured address. In the client's network, an advertised address may lead to another cluster.
+        // Trust a new cluster id only from a configured address. Behind a NAT, a discovered address may lead to another cluster.
         const given = this.connection.settings.addresses.includes(address);
         if (routes.clusterId !== this.clusterId && !given) {
             this.failed(address);
@@ -100,7 +100,7 @@ class Router {
                 this.addressOfNode.set(id, known);
         this.version++;
     }
-    /** Requests the routes from the selected addresses, by sending an empty frame to each. */
+    /** Asks the selected addresses for their node ids and the partitions' leaders, by sending each a request without packets. */
     probe(select) {
         for (const address of new Set([...this.connection.addresses, ...this.advertised])) {
             const target = this.target(address);

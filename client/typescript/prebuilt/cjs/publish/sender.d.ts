@@ -3,7 +3,7 @@ import { type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
 import { type Entry } from "./lane.js";
 import { Router } from "./router.js";
-/** Sends frames, and converts each answer or failure into one result for each packet. */
+/** Sends publish requests (frames), and converts each answer or failure into one result for each packet. */
 export declare class Sender {
     private readonly connection;
     private readonly producer;

@@ -11,7 +11,7 @@ const FAILOVER_MS = 2000;
 const ANSWER_MS = 30_000;
 const MAX_SPARE_WRITERS = 4;
 const MAX_SPARE_BYTES = 3 << 20;
-/** Sends frames, and converts each answer or failure into one result for each packet. */
+/** Sends publish requests (frames), and converts each answer or failure into one result for each packet. */
 class Sender {
     connection;
     producer;
@@ -52,7 +52,7 @@ class Sender {
                 this.unanswered++;
             const error = failure instanceof errors_js_1.WaystationError ? failure : (0, errors_js_1.errorOf)("UNKNOWN", (0, errors_js_1.messageOf)(failure));
             const refusal = this.refusalOfFrame(address, error, frame.length);
-            // If the whole request is refused, such as for a revoked key, an earlier try may still have stored a packet. Its outcome stays unknown.
+            // The node may refuse the whole request, for example for a revoked key. An earlier try may still have stored a packet.
             const unknown = (0, errors_js_1.errorOf)("UNKNOWN", error.message);
             return frame.map((entry) => (entry.maybeAccepted && refusal === error && !error.retriable ? unknown : refusal));
         }
@@ -73,7 +73,8 @@ class Sender {
             return again;
         }
         this.router.failed(address);
-        // Errors from a discovered address are always retried, because that node may just have a certificate for another name.
+        // Always retry after an error from a discovered address. That node may have a certificate for another name, and
+        // other nodes may still work.
         return error.retriable || this.connection.settings.addresses.includes(address) ? error : again;
     }
 }

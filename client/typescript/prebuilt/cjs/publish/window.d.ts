@@ -11,10 +11,10 @@ export declare class Window {
     get full(): boolean;
     /** Throws if the additional packets and bytes would exceed the hard limits. */
     check(packets: number, bytes: number): void;
-    /** Adds a packet to the window, and returns its serial number. */
+    /** Counts a packet as unconfirmed, and returns its serial number. */
     add(bytes: number): number;
     remove(serial: number, bytes: number): void;
     room(signal?: AbortSignal): Promise<void>;
-    /** Resolves when each packet that is now in the window is stored or has failed. */
+    /** Resolves when each packet that is unconfirmed now is stored or has failed. */
     flush(signal?: AbortSignal): Promise<void>;
 }

@@ -50,7 +50,7 @@ async function call(connection, encoded, options) {
     return result;
 }
 async function whilePending(connection, answer, deadline, options) {
-    // An id may be forgotten once its packet is settled, so this asks by sequence.
+    // Ask by sequence, not by packet id, because the node may forget the id once the packet is settled.
     const path = resultPath(answer.repo_id, Number(answer.sequence), answer.group);
     while (answer.state === "pending" && performance.now() < deadline) {
         try {

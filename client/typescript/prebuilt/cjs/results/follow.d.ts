@@ -1,6 +1,6 @@
 import { type CallOptions, type Connection } from "../net/connection.js";
 import { type Result } from "./result.js";
-/** One event of a packet's live output. An attempt's number is reused if that attempt did not count against the limit. */
+/** One event of a packet's live output. Two attempts can have the same number, if the first was not counted as a failure. */
 export type OutputEvent = 
 /** The output of a new attempt begins. The reader should discard all earlier output. */
 {

@@ -12,13 +12,13 @@ export interface Result {
     /** The content, decoded as UTF-8. It is "" if there is no content. */
     readonly text: string;
     readonly expiresAt: Date | undefined;
-    /** Why the packet is a dead letter (see also `attempts` and `lastError`), or why it was removed from this group alone. */
+    /** Why the packet is a dead letter, or why it was removed from this group alone. */
     readonly reason: string;
     readonly attempts: number;
     readonly lastError: string;
     /** If this packet was superseded, this is the sequence of the packet that replaced it. */
     readonly supersededBy: number;
-    /** The packet's id. Only `call` sets `id` and `contentDiffers`, which mean the same as in a Receipt. */
+    /** The packet's id. `contentDiffers` is true if that id was already stored with other content. Only `call` sets these two fields. */
     readonly id: string;
     readonly contentDiffers: boolean;
 }

@@ -1,6 +1,6 @@
 "use strict";
-// The part of "@opentelemetry/api" that the client uses. The application passes that module in, so the package neither
-// depends on it nor makes a bundler look for it.
+// The part of "@opentelemetry/api" that the client uses. The application passes that module in. So this package does
+// not depend on the module, and a bundler does not look for it.
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.ERROR = exports.CONSUMER = exports.PRODUCER = exports.CLIENT = void 0;
 exports.isOpenTelemetry = isOpenTelemetry;

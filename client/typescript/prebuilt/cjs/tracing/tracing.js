@@ -2,8 +2,8 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Send = exports.Tracing = void 0;
 exports.configureTracing = configureTracing;
-// A client makes the spans `send` and `process`, and the nodes make those in between. The packet's traceparent joins them.
-// docs/operate/tracing.md lists the names and attributes, which all clients share.
+// A client makes the spans `send` and `process`, and the nodes make the spans between these two. The packet's
+// traceparent links all the spans. docs/operate/tracing.md lists the names and attributes, which all clients share.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const result_js_1 = require("../results/result.js");

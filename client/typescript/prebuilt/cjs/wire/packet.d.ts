@@ -16,7 +16,7 @@ export interface PacketOptions {
     priority?: Priority | undefined;
     /** Declares that the content is already compressed. */
     contentEncoding?: ContentEncoding | undefined;
-    /** The packet becomes a dead letter if it still waits this long after the cluster accepted it. */
+    /** The packet becomes a dead letter if it is still waiting after this time, counted from when the cluster accepted it. */
     timeToLiveMs?: number | undefined;
     /** The packet is not delivered until this long after the cluster accepted it. */
     deliverAfterMs?: number | undefined;
@@ -58,8 +58,8 @@ export interface WirePacket {
 export declare function checkRepo(repo: string, unordered?: boolean): void;
 export declare function checkContent(content: Content): void;
 /**
- * Writes the fields of a packet, without a position. The caller must validate `repo`, which is empty for packets from
- * `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for packets
+ * from `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 export declare function writePacket(writer: Writer, repo: string, content: Content, options: PacketOptions): void;
 /** Reads a packet. If its repository equals `repoGuess`, that string is reused instead of decoding the name. */

@@ -5,8 +5,8 @@ exports.checkRepo = checkRepo;
 exports.checkContent = checkContent;
 exports.writePacket = writePacket;
 exports.readPacket = readPacket;
-// Encodes and decodes the message CodePacket. The client checks the fixed limits before it sends a packet, because after a
-// refusal by the node, the following packets need another round trip and a new epoch.
+// Encodes and decodes the message CodePacket. The client checks the fixed limits before it sends a packet. If the node
+// refused the packet instead, all later packets of its repository would have to be renumbered and sent again.
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const crc32c_js_1 = require("./crc32c.js");
@@ -33,8 +33,8 @@ function checkContent(content) {
     }
 }
 /**
- * Writes the fields of a packet, without a position. The caller must validate `repo`, which is empty for packets from
- * `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for packets
+ * from `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 function writePacket(writer, repo, content, options) {
     checkContent(content);

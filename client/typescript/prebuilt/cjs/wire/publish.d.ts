@@ -11,10 +11,10 @@ export interface Receipt {
     duplicate: boolean;
     /** Whether a packet with the same id but different content was already stored. */
     contentDiffers: boolean;
-    /** If the stored packet is a dead letter, this names its group. `deadSequence` is then the dead letter's sequence. */
+    /** Set if this is a duplicate of a dead letter: the group that gave up on it, and the dead letter's sequence. */
     deadGroup?: string;
     deadSequence?: number;
-    /** If the stored packet was cancelled or removed, this text says why, and explains how to send it again. */
+    /** Set if this is a duplicate of a cancelled or removed packet. The text says why, and how to send the packet again. */
     withdrawn?: string;
 }
 /** The partitions' leaders, as far as one node knows them. */
@@ -33,16 +33,16 @@ export interface Routes {
         term: number;
     }[];
 }
-/** A packet in a frame. */
+/** A packet in a publish request. */
 export interface Outgoing {
     readonly repo: string;
-    /** The packet's fields, without a position. */
+    /** The encoded packet, without the producer's name, epoch and number. */
     readonly bytes: Uint8Array;
     readonly epoch: number;
-    /** The packet's position, or 0 if the packet has no position. */
+    /** The producer's number for the packet within its repository, or 0 if the packet is not numbered. */
     readonly position: number;
 }
-/** The maximum number of bytes that the position and the field header add to an encoded packet. */
+/** The most bytes that sending adds to an encoded packet: the field header, and the producer's name, epoch and number. */
 export declare const MAX_OVERHEAD = 160;
 /** Encodes a frame. `producer` is the producer's name, encoded as the first field of a Position message. */
 export declare function writeFrame(writer: Writer, packets: readonly Outgoing[], producer: Uint8Array): Uint8Array;

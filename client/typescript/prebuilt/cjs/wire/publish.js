@@ -3,11 +3,10 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.MAX_OVERHEAD = void 0;
 exports.writeFrame = writeFrame;
 exports.readAnswer = readAnswer;
-// The messages PublishStreamRequest and PublishStreamResponse.
 const reader_js_1 = require("./reader.js");
 const refusal_js_1 = require("./refusal.js");
 const writer_js_1 = require("./writer.js");
-/** The maximum number of bytes that the position and the field header add to an encoded packet. */
+/** The most bytes that sending adds to an encoded packet: the field header, and the producer's name, epoch and number. */
 exports.MAX_OVERHEAD = 160;
 /** Encodes a frame. `producer` is the producer's name, encoded as the first field of a Position message. */
 function writeFrame(writer, packets, producer) {

@@ -21,7 +21,6 @@ export declare class Reader {
     bytes(): Uint8Array;
     /** Reads a string. If it is ASCII and equals `guess`, `guess` is returned to avoid an allocation. */
     string(guess?: string): string;
-    /** Returns a reader of a nested message. */
     message(): Reader;
     /** Returns an independent reader that starts at the current offset. */
     fork(): Reader;

@@ -1,8 +1,8 @@
 import type { Call } from "./call.js";
 import type { AcrossHandler } from "./packet.js";
 /**
- * Combines concurrent calls for single packets into one call of an `AcrossHandler`. To the worker, these are ordinary
- * handler calls, so its code for order, leases, time limits and drains applies unchanged.
+ * Combines concurrent calls for single packets into one call of the user's batch handler. The worker sees only ordinary
+ * calls for single packets, so its code for order, leases, time limits and stopping needs no special case for batches.
  */
 export declare class Batcher {
     private readonly handler;
@@ -14,7 +14,7 @@ export declare class Batcher {
     private timer;
     private stopped;
     constructor(handler: AcrossHandler, size: number, waitMs: number, concurrency: number);
-    /** The Runner that the worker calls. It adds the call's packet to the next batch, and resolves with that packet's result. */
+    /** The worker's handler for single packets. It adds the packet to the next batch, and resolves with that packet's result. */
     readonly join: (call: Call) => Promise<unknown>;
     /** Rejects the packets that wait for a batch. It uses an `AbortError`, so that the draining worker does not count an attempt. */
     stop(): void;

@@ -1,10 +1,10 @@
-/** Pauses a worker whose handler keeps failing, so that an outage does not use up the packets' attempts. */
+/** Pauses a worker whose handler fails repeatedly, so that an outage does not use up the packets' attempts. */
 export interface BreakerOptions {
     /** The number of consecutive failures that opens the breaker. The default is 5. */
     failures?: number;
-    /** How long the breaker stays open before a trial packet. The default is 60,000. */
+    /** How long the worker pauses before it tries one packet again, in milliseconds. The default is 60,000. */
     restMs?: number;
-    /** The number of trial packets that must succeed to close the breaker. The default is 1. */
+    /** How many packets must succeed after the pause before the breaker closes. The default is 1. */
     trials?: number;
     /** Decides which errors count as failures. Other errors count as successes. By default, every error except `Dead` is a failure. */
     isFailure?: (error: unknown) => boolean;

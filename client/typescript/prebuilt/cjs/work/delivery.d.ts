@@ -19,7 +19,7 @@ export declare class Delivery implements BatchPacket, Limited {
     /** When the lease expires, according to the node's clock. */
     leaseExpiresAt: number;
     redelivered: boolean;
-    /** Whether this is an extra packet of a large lease. Such a packet uses no credit. */
+    /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra: boolean;
     finished: boolean;
     result: unknown;
@@ -44,11 +44,11 @@ export declare class Delivery implements BatchPacket, Limited {
     next(content: Content, options?: NextOptions): void;
     done(result?: unknown): void;
     [RESTART_LIMIT](delayMs: number): void;
-    /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
+    /** Attaches the packet to a handler call. If an earlier call left the packet unsettled, the result from that call is discarded. */
     join(call: CallState): void;
     /** Verifies and decompresses the content. It returns a promise only if the codec is asynchronous. */
     prepare(): Promise<void> | undefined;
-    /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
+    /** Discards the handler's result and follow-up packets. The reported cost stays, because it also applies to a failed attempt. */
     discardReply(): void;
     /** If live output is still being sent, returns a promise that resolves when the output is stored or dropped. */
     flushOutput(): Promise<void> | undefined;

@@ -33,7 +33,7 @@ class Delivery {
     /** When the lease expires, according to the node's clock. */
     leaseExpiresAt = 0;
     redelivered = false;
-    /** Whether this is an extra packet of a large lease. Such a packet uses no credit. */
+    /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra = false;
     finished = false;
     result = undefined;
@@ -150,7 +150,7 @@ class Delivery {
     [packet_js_2.RESTART_LIMIT](delayMs) {
         this.#call.limitFrom = performance.now() + delayMs;
     }
-    /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
+    /** Attaches the packet to a handler call. If an earlier call left the packet unsettled, the result from that call is discarded. */
     join(call) {
         this.#call = call;
         this.discardReply();
@@ -188,7 +188,7 @@ class Delivery {
             throw new outcomes_js_1.Retry({ message: error.message, afterMs: NO_CODEC_RETRY_MS, uncharged: true });
         }
     }
-    /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
+    /** Discards the handler's result and follow-up packets. The reported cost stays, because it also applies to a failed attempt. */
     discardReply() {
         this.finished = false;
         this.result = this.nextPackets = undefined;

@@ -14,7 +14,7 @@ export interface DispatcherHost {
     /** Asks the worker to send its pending messages soon. */
     wake(): void;
 }
-/** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
+/** Starts handler calls for the repositories that have leased packets, and turns the calls' outcomes into settlements. */
 export declare class Dispatcher {
     private readonly config;
     private readonly ledger;
@@ -22,7 +22,7 @@ export declare class Dispatcher {
     private readonly host;
     readonly readAhead: ReadAhead;
     readonly breaker: Breaker | undefined;
-    /** The number of calls whose settlements are not in the ledger yet. */
+    /** The number of handler calls whose settlements have not been recorded yet. */
     running: number;
     /** If true, no further handler calls start. */
     draining: boolean;
@@ -30,8 +30,8 @@ export declare class Dispatcher {
     canReturn: boolean;
     unconfirmedReturns: number;
     /**
-     * The lane whose suspect packet is next. That packet may have killed its earlier workers, so it starts
-     * only when no other packet waits in this worker. Otherwise repeated crashes would turn harmless packets into dead letters too.
+     * The repository whose next packet may have crashed earlier workers. That packet starts only when no other packet waits in this worker.
+     * Otherwise each crash would use up an attempt of every packet that the worker holds, and harmless packets would become dead letters too.
      */
     isolated: Lane | undefined;
     private isolatedAt;
@@ -48,7 +48,7 @@ export declare class Dispatcher {
     pump(now: number): void;
     private mayStart;
     private takeNext;
-    /** Reports whether to release a lane's remaining packets, because the group is held or the handler is too slow for a large lease. */
+    /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
     private mustRelease;
     private release;
     private start;
@@ -62,6 +62,6 @@ export declare class Dispatcher {
     enforceTimeLimit(now: number): void;
     /** Aborts a lane's call. The call stops counting against the concurrency, even if the handler never returns. */
     abandon(lane: Lane, reason: Error): void;
-    /** Removes the leases that should go back to the node, such as those that have waited too long. If `all` is true, it removes every waiting lease. */
+    /** Removes and returns the unstarted leases to give back, such as those that waited too long. If `all` is true, none is kept. */
     takeReturns(now: number, all: boolean): LeaseRef[];
 }

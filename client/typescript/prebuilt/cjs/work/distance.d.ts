@@ -1,6 +1,6 @@
 /**
- * Measures how long the cluster takes to answer a settlement. Each unit of credit allows one packet per round trip, so a
- * worker that is far from the leaders multiplies its default credit.
+ * Measures how long the cluster takes to answer a settlement. A worker that may hold N packets (its credit) finishes at
+ * most N packets per round trip. So a worker that is far from the leaders multiplies its default credit.
  */
 export declare class LeaderDistance {
     /** The shortest round trip of the current period, and of the previous period. */

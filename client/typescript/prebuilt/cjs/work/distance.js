@@ -1,18 +1,20 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.LeaderDistance = void 0;
-/** The shortest round trip that counts as far. On a local network, a settlement is faster than this, including its fsync. */
+/**
+ * A worker asks for more packets if its round trip is at least this long. A settlement on a local network is faster, even with its fsync.
+ */
 const MIN_FAR_ROUND_TRIP_MS = 40;
-/** The round trip for which the default credit is enough. */
+/** Up to this round trip, the default number of packets that a worker holds keeps its handlers busy. */
 const USUAL_ROUND_TRIP_MS = 5;
-/** Upper limits on the packets and bytes that a far worker holds. */
+/** Upper limits on the packets and bytes that a worker holds to make up for long round trips. */
 const MAX_FAR_CREDIT = 4096;
 const MAX_FAR_BYTES = 64 << 20;
 /** The length of a measuring period. Old measurements expire, because the leaders may move. */
 const PERIOD_MS = 10_000;
 /**
- * Measures how long the cluster takes to answer a settlement. Each unit of credit allows one packet per round trip, so a
- * worker that is far from the leaders multiplies its default credit.
+ * Measures how long the cluster takes to answer a settlement. A worker that may hold N packets (its credit) finishes at
+ * most N packets per round trip. So a worker that is far from the leaders multiplies its default credit.
  */
 class LeaderDistance {
     /** The shortest round trip of the current period, and of the previous period. */

@@ -6,7 +6,7 @@ import { LeaseLost } from "./outcomes.js";
 /** The worker's state for one repository. */
 export declare class Lane implements LeaseRef {
     readonly repo: string;
-    /** The lease token of the newest grant. */
+    /** The token of the repository's newest lease. */
     token: number;
     queue: Delivery[];
     /** The highest sequence of all packets that were queued. */
@@ -16,13 +16,13 @@ export declare class Lane implements LeaseRef {
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements: Settlement[];
     resendAt: number;
-    /** Whether a packet of the grant has failed. */
+    /** Whether a packet of the current lease has failed. */
     failed: boolean;
     /** Whether the lease has expired or was revoked. */
     lost: boolean;
-    /** True if the lease was lost on an earlier stream. The node may then redeliver the grant. */
+    /** True if the lease was given up on an earlier stream. If the lease is still valid, the node delivers its packets again. */
     mayRegain: boolean;
-    /** The token of a grant whose packets must not start because of a group hold. */
+    /** The token of a lease whose packets must not start, because a handler has paused the whole group. */
     heldToken: number;
     leaseMs: number;
     /** After this time, packets may not start until the node confirms a renewal. */
@@ -32,12 +32,12 @@ export declare class Lane implements LeaseRef {
     renewAt: number;
     /** The send times of the unanswered renewals. */
     renewalsSent: number[];
-    /** How long renewals have been refused on this stream. A delayed answer is not a refusal, because it may be queued behind deliveries. */
+    /** For how long the node has refused renewals on this stream. A late answer is no refusal: it may be queued behind deliveries. */
     refusedMs: number | undefined;
-    /** Whether the lane is in the dispatcher's queue. `waitingSince` is the time at which it was queued. */
+    /** Whether the repository is queued for a free handler, and since when. */
     runnable: boolean;
     waitingSince: number;
-    /** How many packets of the newest grant are finished. `handlerMs` is their total handler time. */
+    /** How many packets of the newest lease are finished, and how long their handlers took in total. */
     handled: number;
     handlerMs: number;
     constructor(repo: string);
@@ -45,28 +45,28 @@ export declare class Lane implements LeaseRef {
     /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned(): boolean;
     isStale(delivery: Delivery): boolean;
-    /** Reports whether this packet of the newest grant is queued, running or being settled. */
+    /** Reports whether this packet of the newest lease is queued, running or being settled. */
     contains(sequence: number): boolean;
 }
 /**
- * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock
- * and no IO; times are milliseconds on the caller's monotonic clock. Its rules:
+ * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock and no IO; times
+ * are milliseconds on the caller's monotonic clock. Its rules:
  *
- * - The packets of one repository run one at a time, in the order of their grant.
+ * - A grant is one lease with its packets. A repository's packets run one at a time, in the order of delivery.
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
- * - A grant that is redelivered after a reconnect adds only unknown packets, so none runs twice.
- * - The clock alone never ends a lease, because the node renews it while the event loop is blocked.
- * After a lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when
- *   the node says so, or when the event loop has run for a lease's length without a confirmation.
+ * - After a reconnect, a grant may arrive again. Only unknown packets are added, so no packet runs twice.
+ * - The clock alone never ends a lease, because the node renews the lease while the event loop is blocked. After a
+ *   lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when the node says so, or
+ *   when the event loop has run for a lease's length without a confirmed renewal.
  */
 export declare class Ledger {
     private readonly onExpired?;
     readonly lanes: Map<string, Lane>;
-    /** The lanes with unsent settlements. */
+    /** The repositories with unsent settlements. */
     readonly unsent: Set<Lane>;
     /** The number of settlements that the node has not answered. */
     unanswered: number;
-    /** Maps each repository to the token of its newest grant that has ended on this stream. Late deliveries of that grant must not run. */
+    /** For each repository, the token of the newest lease that has ended on this stream. Late packets of that lease must not run. */
     private readonly endedGrants;
     /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
     constructor(onExpired?: ((repo: string, reason: LeaseLost) => void) | undefined);
@@ -81,7 +81,7 @@ export declare class Ledger {
     takeDueRenewals(now: number): Lane[];
     /** Processes the answer to a renewal. If the lease was extended, returns the time at which the renewal was sent. */
     onRenewed(lane: Lane, token: number, error: WaystationError | undefined, now: number): number | undefined;
-    /** Ends a grant that the node has revoked. The revocation may arrive before the grant's deliveries. */
+    /** Ends a lease that the node has revoked. The revocation may arrive before the lease's packets. */
     revoke({ repo, token }: LeaseRef, error: WaystationError): void;
     /** Advances the lease timers by `ms`, and ends the leases that have gone too long without a renewal. Reports whether any lease ended. */
     age(ms: number): boolean;
@@ -90,7 +90,7 @@ export declare class Ledger {
     /** Drops the queued packets of a lane, and aborts its handler. */
     lose(lane: Lane, reason: Error): void;
     private abort;
-    /** Forgets a grant, because the node is taking its packets back. */
+    /** Forgets a lease, because the node is taking its packets back. */
     giveBack(lane: Lane): void;
     /** Schedules all unanswered settlements and all renewals for sending on the new stream. */
     onReconnect(): void;

@@ -49,9 +49,8 @@ export interface WorkResponse {
     returnable: boolean;
     returned: number;
 }
-/** An encoded WorkRequest with only the field `pulse` set. */
+/** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export declare const PULSE: Uint8Array<ArrayBuffer>;
-/** Builds one WorkRequest after another. */
 export declare class WorkRequestWriter {
     private writer;
     get length(): number;

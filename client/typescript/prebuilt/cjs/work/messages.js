@@ -7,9 +7,8 @@ const refusal_js_1 = require("../wire/refusal.js");
 const writer_js_1 = require("../wire/writer.js");
 const delivery_js_1 = require("./delivery.js");
 exports.Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 };
-/** An encoded WorkRequest with only the field `pulse` set. */
+/** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 exports.PULSE = new Uint8Array([0x40, 1]);
-/** Builds one WorkRequest after another. */
 class WorkRequestWriter {
     writer = new writer_js_1.Writer(4096);
     get length() {

@@ -10,7 +10,7 @@ export interface WorkOptions {
     signal?: AbortSignal;
     /** Whether SIGTERM and SIGINT drain the worker. The default is true. Set it to false if the worker runs inside another program, such as an editor. */
     handleSignals?: boolean;
-    /** How long running handlers may continue in a drain. The default is 25,000. */
+    /** How long running handlers may continue once the worker is asked to stop. The default is 25,000. */
     drainTimeoutMs?: number;
     /** Ends the worker once it has had no packets for this long. */
     exitWhenEmptyMs?: number;
@@ -40,7 +40,7 @@ export interface WorkOptions {
     metadata?: Record<string, string>;
     /** The worker's share of packets, relative to the group's other workers. The default is 1. */
     weight?: number;
-    /** The variant, such as a canary, to which this worker belongs within its group. */
+    /** The name of the subset of the group's workers, such as a canary, to which this worker belongs. */
     variant?: string;
     /** Called when the node gives its final answer to the settlement of a handled packet. */
     onSettled?: (settled: Settled) => void;
@@ -73,7 +73,7 @@ export interface WorkConfig extends Omit<WorkOptions, "breaker"> {
     worker: string;
     concurrency: number;
     credit: number;
-    /** Whether the credit may grow when round trips are long. It is false if `credit`, `slowStart` or `breaker` is set. */
+    /** Whether the worker may hold more packets when round trips are long. It is false if `credit`, `slowStart` or `breaker` is set. */
     creditGrows: boolean;
     maxBatch: number;
     drainTimeoutMs: number;

@@ -7,8 +7,8 @@ exports.isHold = isHold;
 exports.describe = describe;
 const check_js_1 = require("../check.js");
 /**
- * A handler's module may load the package's CommonJS build while the program runs the ESM build, or
- * a bundle. So the worker recognises these classes by a mark that all copies share, not by `instanceof`.
+ * A program may contain several copies of this package: the CommonJS build, the ESM build, or a bundle. So the worker
+ * recognises these classes by a mark that all copies share, not by `instanceof`.
  */
 const MARK = Symbol.for("waystation.outcome");
 function markOf(value) {

@@ -24,11 +24,11 @@ export interface PacketData {
     readonly createdAt: Date | undefined;
     /** When the cluster accepted the packet. */
     readonly acceptedAt: Date;
-    /** The cost that the sender expected. */
+    /** The sender's estimate of the packet's cost, which counts against the group's budget. */
     readonly cost: number;
-    /** The number of `next` calls in the chain that led to this packet. */
+    /** 0 for a packet from a sender. For a packet that a handler published with `next`, its parent's depth plus 1. */
     readonly depth: number;
-    /** How many packets this packet replaces. `supersededMetadata` is the metadata of the oldest replaced packet. */
+    /** How many earlier waiting packets were skipped because this one superseded them, and the metadata of the oldest. */
     readonly superseded: number;
     readonly supersededMetadata: Readonly<Record<string, string>>;
     /** If the packet was redriven, this is the sequence of its dead letter. Otherwise it is 0. */
@@ -47,7 +47,7 @@ export interface Output {
 export interface Packet extends PacketData {
     /** The content as UTF-8. */
     readonly text: string;
-    /** Aborts with a `LeaseLost`, `TimeLimitExceeded` or `DrainTimedOut`. The start of a drain does not abort it. */
+    /** Aborts when the lease is lost, the time limit is reached, or a stopping worker can wait no longer. A drain alone does not abort it. */
     readonly signal: AbortSignal;
     readonly output: Output;
     /** Reports the attempt's actual cost to the group's budget. The cost applies even if the handler fails. */
@@ -66,7 +66,7 @@ export type Handler = (packet: Packet) => unknown;
 export type BatchHandler = (packets: BatchPacket[]) => unknown;
 /** Handles packets of different repositories. It returns either nothing, or an array that has a result or an `Error` for each packet. */
 export type AcrossHandler = (packets: Packet[]) => unknown;
-/** The key of an optional method of a handler. The worker calls that method before the warm-up. */
+/** Names a handler's optional method that starts its threads or processes. The worker calls it before the user's warm-up. */
 export declare const OPEN: unique symbol;
 export interface Openable {
     [OPEN]?: (concurrency: number) => {
@@ -74,7 +74,7 @@ export interface Openable {
         close: () => Promise<void>;
     };
 }
-/** The key of an optional method of a packet. That method restarts the time limit after a given delay. */
+/** Names a packet's optional method that restarts the handler's time limit after a given delay. */
 export declare const RESTART_LIMIT: unique symbol;
 export interface Limited {
     [RESTART_LIMIT]?(delayMs: number): void;

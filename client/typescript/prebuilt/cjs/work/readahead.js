@@ -2,27 +2,27 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.NodeClock = exports.ReadAhead = void 0;
 const distance_js_1 = require("./distance.js");
-/** Packets that were read ahead should start within this time. */
+/** A worker prefetches only as many packets as it can start within this time. */
 const READ_AHEAD_MS = 500;
 /**
- * Decides how many packets the worker asks for. A packet that waits here is withheld from other
- * workers, and is charged an attempt if the process is killed. So the worker holds only as many as it
- * can start within half a second. It does not read ahead before its first packet, or while it handles suspect packets.
+ * Decides how many packets the worker asks for. A packet that waits in this worker is unavailable to other workers. It also loses
+ * an attempt if this process is killed. So the worker holds only as many packets as it can start within half a second. The worker
+ * does not prefetch before its first packet, or while it handles packets that may have crashed earlier workers.
  */
 class ReadAhead {
     config;
     ledger;
     /** True if leases were returned to the node, and no handler has finished since then. */
     stalled = false;
-    /** Whether the latest packet was suspect. If so, more suspect packets from the same crash may follow. */
+    /** Whether the latest packet may have crashed an earlier worker. If so, the other packets of the crashed worker may arrive next. */
     afterSuspect = false;
     distance = new distance_js_1.LeaderDistance();
     /** The moving average of the handler's time; undefined until a handler has returned. */
     msPerPacket;
-    /** The packet limit during a slow start. A limit of N doubles once N more packets have succeeded. */
+    /** The packet limit while the worker ramps up from one packet. A limit of N doubles once N more packets have succeeded. */
     ramp = Infinity;
     rampSuccesses = 0;
-    /** The packets that were held when the slow start began. They do not count against its limit. */
+    /** How many packets the worker held when it began to ramp up. They do not count against that limit. */
     heldBeforeRamp = 0;
     constructor(config, ledger) {
         this.config = config;
@@ -50,7 +50,10 @@ class ReadAhead {
         this.ramp = 2 * this.ramp < this.config.credit ? 2 * this.ramp : Infinity;
         this.rampSuccesses = 0;
     }
-    /** Returns the credit. It is the sum of the running lanes' packets, one call's packets for each free handler, and the read-ahead. */
+    /**
+     * Returns how many packets to hold. It adds up the packets of running repositories, one call's packets for each free
+     * handler, and a prefetch.
+     */
     credit(isolated) {
         let free = this.handlerLimit;
         let ahead = 0;
@@ -79,15 +82,17 @@ class ReadAhead {
     }
 }
 exports.ReadAhead = ReadAhead;
-/** Counts the deliveries that use credit. The extra packets of a large lease use none, and are always at the start of the list. */
+/**
+ * Returns how many deliveries count against the worker's limit. Deliveries marked `extra` do not count, and always come first in the list.
+ */
 function creditUsed(deliveries) {
     const first = deliveries.findIndex((delivery) => !delivery.extra);
     return first < 0 ? 0 : deliveries.length - first;
 }
 /**
- * Estimates how long a delivery was in transit. The grant time comes from the node's clock, so it needs an offset. The offset
- * between the two clocks starts at 0, and each renewal sets it to a lower bound. A lower bound is safe,
- * because an offset that is too small only causes an unnecessary renewal.
+ * Estimates how long a delivery was in transit. The lease's start time comes from the node's clock, so the offset between the two
+ * clocks is needed. The offset starts at 0, and each renewal provides a new estimate, which is never above the true offset. An
+ * offset that is too small is safe: the delivery then seems older than it is, which only causes an early renewal.
  */
 class NodeClock {
     behindMs = 0;

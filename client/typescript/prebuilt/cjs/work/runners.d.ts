@@ -1,6 +1,5 @@
 import type { Runner } from "./dispatcher.js";
 import type { BatchHandler, Handler } from "./packet.js";
-/** Runs the handler of `work`. */
 export declare function singleRunner(handler: Handler): Runner;
 /**
  * Runs the handler of `workBatch`. If the handler throws `Dead` before marking any packet as done, the faulty packet

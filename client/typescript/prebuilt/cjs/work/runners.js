@@ -3,7 +3,6 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.singleRunner = singleRunner;
 exports.batchRunner = batchRunner;
 const outcomes_js_1 = require("./outcomes.js");
-/** Runs the handler of `work`. */
 function singleRunner(handler) {
     return (call) => {
         const [packet] = call.packets;
@@ -36,7 +35,7 @@ function batchRunner(handler) {
         }
     };
 }
-/** Returns the packets that precede the first damaged packet. The damaged packet fails once it is the first packet of a call. */
+/** Returns the packets before the first one whose content is damaged. Throws if the call's very first packet is damaged. */
 async function intactPackets(call) {
     const intact = [];
     for (const packet of call.packets) {

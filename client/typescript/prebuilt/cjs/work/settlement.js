@@ -35,7 +35,7 @@ function doneSettlement(packet) {
     const settlement = newSettlement(packet, messages_js_1.Outcome.Done);
     try {
         settlement.result = encodeResult(packet.result);
-        // The node also checks the depth, but its refusal would arrive after the following packet of the lease has started.
+        // Limit chains of follow-up packets. The node limits them too, but its refusal would arrive after the lease's next packet has started.
         if (packet.nextPackets !== undefined && packet.depth >= MAX_DEPTH) {
             throw new outcomes_js_1.Dead(`a packet of depth ${packet.depth} cannot have next packets: check that the chain does not feed itself`);
         }

@@ -29,7 +29,7 @@ function onStopSignal(drain, hurry, flush) {
         else
             hurry();
     };
-    // `notify` counts the program's listeners, so it must run first, before listeners added with `once` are removed.
+    // Run before the program's listeners. `notify` counts them, and would otherwise miss a `once` listener, which is removed when it runs.
     if (subscribers.size === 0)
         for (const name of SIGNALS)
             host?.prependListener?.(name, notify);
@@ -45,7 +45,7 @@ function onStopSignal(drain, hurry, flush) {
         withheld = undefined;
     };
 }
-/** Raises the signal again if the program is a server, which would otherwise keep running. Other programs are left to finish their cleanup. */
+/** Raises the stop signal again if the program listens on a port, because a server would otherwise outlive its stopped worker. */
 function repeatForServer(signal, flush) {
     const repeat = () => {
         if (host?.getActiveResourcesInfo?.().includes("TCPServerWrap"))

@@ -1,13 +1,13 @@
 import { type DispatcherHost, type Runner } from "./dispatcher.js";
 import type { WorkContext } from "./options.js";
 /**
- * One call of `work`. `run` opens one stream after another. Responses go into the ledger, and the
- * dispatcher starts handlers and records their settlements there. Every event ends with `wake`, which
- * schedules one `turn` after the pending IO. A turn sends all pending messages in one request, unless a request is
- * in flight; so requests grow with the load. No packet has a timer: one tick checks all deadlines.
+ * A worker serves one call of `work`. Its method `run` opens one stream after another. The ledger records the leases and packets
+ * that arrive. The dispatcher starts handlers, and adds their settlements to the ledger. After every event, `wake` schedules one
+ * call of `turn`, which runs after the pending IO. If no request is in flight, `turn` sends all pending messages in one request.
+ * So requests grow with the load. No packet has a timer: one tick checks all deadlines.
  *
- * Timeouts for the node are counted in ticks, not read from the clock. After a handler has
- * blocked the event loop, timers fire before the socket is read. By the clock, a healthy node would then seem silent.
+ * Timeouts for the node are counted in ticks, not read from the clock. The clock would make a healthy node seem silent: after a
+ * handler has blocked the event loop, timers fire before the socket is read.
  */
 export declare class Worker implements DispatcherHost {
     private readonly context;

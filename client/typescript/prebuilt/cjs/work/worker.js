@@ -29,13 +29,13 @@ const OUTCOME_NAMES = { [messages_js_1.Outcome.Done]: "done", [messages_js_1.Out
 /** Runs a task after the event loop has processed pending IO. A promise callback cannot be used, because it runs before any IO. */
 const afterIO = globalThis.setImmediate ?? ((task) => setTimeout(task, 0));
 /**
- * One call of `work`. `run` opens one stream after another. Responses go into the ledger, and the
- * dispatcher starts handlers and records their settlements there. Every event ends with `wake`, which
- * schedules one `turn` after the pending IO. A turn sends all pending messages in one request, unless a request is
- * in flight; so requests grow with the load. No packet has a timer: one tick checks all deadlines.
+ * A worker serves one call of `work`. Its method `run` opens one stream after another. The ledger records the leases and packets
+ * that arrive. The dispatcher starts handlers, and adds their settlements to the ledger. After every event, `wake` schedules one
+ * call of `turn`, which runs after the pending IO. If no request is in flight, `turn` sends all pending messages in one request.
+ * So requests grow with the load. No packet has a timer: one tick checks all deadlines.
  *
- * Timeouts for the node are counted in ticks, not read from the clock. After a handler has
- * blocked the event loop, timers fire before the socket is read. By the clock, a healthy node would then seem silent.
+ * Timeouts for the node are counted in ticks, not read from the clock. The clock would make a healthy node seem silent: after a
+ * handler has blocked the event loop, timers fire before the socket is read.
  */
 class Worker {
     context;
@@ -146,7 +146,7 @@ class Worker {
             await this.until(() => stream.failure !== undefined || this.outOfTime || (this.drainSent && stream.idle && isDrained()) || shouldLeave());
             if (stream.failure !== undefined)
                 throw stream.failure;
-            // Keep the leases for the next stream if this stream is not fully drained, as when the worker changes nodes or the breaker's pause ends.
+            // If the worker leaves the stream before all work is settled, for example to change nodes, it keeps the leases for the next stream.
             if (!this.drainSent || !this.allSettled || !stream.idle)
                 return;
             for (const lane of this.ledger.lanes.values())

@@ -1,22 +1,21 @@
 // Tracks which nodes are near and which have stopped answering.
 //
-// Nodes are probed with /readyz. The fastest probe gives a node's round trip. If a link breaks, a connection hangs
-// without an error. So a node counts as silent when it answers neither its requests nor a probe for about a second,
-// while another node does answer. That other node is the witness. Without a witness, the client's own network may be at fault.
+// Nodes are probed with /readyz. A node's round trip is the duration of its fastest probe. If a link breaks, a connection hangs without an
+// error. So the client watches for silence. A node counts as silent if it has answered no request and no probe for about a second, and
+// another node has answered. If no node answers, none is blamed, because the client's own network may be at fault.
 //
-// There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules
-// for the Go client.
+// There are no probes while the client knows only one address, or makes no requests. internal/nearby has the same rules for the Go client.
 import { unref } from "../timing.js";
 /** A node's silence is measured by counting ticks, so that a blocked event loop is not mistaken for a silent node. */
 const TICK_MS = 200;
-/** The longest time between two probes of a node that is in use. For a failed node, MAX_RETRY_INTERVAL_MS applies instead. */
+/** The longest time between two probes of a node that is in use. For a failed node, the limit is MAX_RETRY_INTERVAL_MS. */
 const CHECK_INTERVAL_MS = 2000;
 const MAX_RETRY_INTERVAL_MS = 5000;
-/** How long to wait for other nodes after the first answer. Slower nodes are far or down. */
+/** After the first node has answered a probe, how long to wait for the others before choosing a node. */
 const GRACE_MS = 25;
 /** How long the first requests wait for any node to answer a probe. */
 const MAX_MEASURING_MS = 1000;
-/** How long a failed node is avoided. /readyz needs this long to report that a node is cut off from its cluster. */
+/** How long a failed node is avoided. Probes cannot end this time early: a node that is cut off reports itself ready for this long. */
 const AVOID_MS = 5000;
 /** How many probes measure a node's round trip. A node that seems far gets CERTAIN_SAMPLES probes, because it may only be busy. */
 const FIRST_SAMPLES = 3;
@@ -114,11 +113,11 @@ export class Nodes {
         const near = inTurn.find((node) => node.inOrder && node.roundTripMs <= nearLimitMs);
         return (near ?? inTurn.find((node) => node.state !== "down" && !node.overdue) ?? inTurn[0]).address;
     }
-    /** Makes `pick` prefer any other node for a few seconds. */
+    /** Prefers any other node to this address for a few seconds. */
     avoid(address) {
         this.at(address).avoidUntil = performance.now() + AVOID_MS;
     }
-    /** If `pick` still needs measurements, returns a promise that resolves when they are complete. Otherwise returns undefined. */
+    /** Returns a promise that resolves once the first probes have measured the nodes, or undefined if there is no need to wait. */
     measure() {
         if (this.measured || this.addresses.length === 1)
             return undefined;

@@ -60,7 +60,7 @@ export class Settings {
                 this.key = this.readKey(this.keyFile);
             }
             catch {
-                // The file is being replaced. The previous key stays valid for a while after a rotation.
+                // The key file may be in the middle of an update. Keep the previous key, which stays valid for a while after a rotation.
             }
         }
         const headers = {};
@@ -76,7 +76,7 @@ export class Settings {
             bytes = this.platform.readFile(path);
         }
         catch (error) {
-            // Show only the error code. The full message contains the path, which may be a key that was passed in the wrong option.
+            // Show only the error code. The message contains the path, and the user may have passed the secret key itself as the path.
             throw invalid("keyFile", `cannot be read (${error.code ?? messageOf(error)}): name a file that this user may read`);
         }
         const text = new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes); // PowerShell writes UTF-16

@@ -10,8 +10,8 @@ export class BatchError extends WaystationError {
     }
 }
 /**
- * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later packets
- * that were already sent, because it accepts positions only without gaps.
+ * Publishes packets of one repository. If a packet fails, all later packets are withdrawn. The node also refuses later
+ * packets that were already sent, because it accepts no gap in the packet numbers.
  */
 export function publishBatch(publisher, packets, options) {
     return new Promise((resolve, reject) => {

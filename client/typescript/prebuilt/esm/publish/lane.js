@@ -1,17 +1,17 @@
-// A lane is the queue of one repository. It selects the next packets to send, assigns their positions, and processes the node's
-// answers. It has no clock and no IO.
+// A lane is the queue of one repository. It selects the next packets to send, gives them consecutive numbers (positions), and
+// processes the node's answers. It has no clock and no IO.
 //
-// The node accepts a producer's positions only in order, and answers a repeated position with the original receipt. So
-// after any failure the lane resends from its oldest packet, without knowing what arrived. Requests on different
-// connections can overtake each other, so a lane has at most one request in flight. The caller must call `answer` after each `take`.
+// The node accepts a producer's positions only in order, and answers a repeated position with the original receipt. So after any
+// failure the lane resends from its oldest packet, without knowing what arrived. Requests on different connections can overtake
+// each other, so a lane has at most one request in flight. The caller must call `answer` after each `take`.
 //
-// A packet gets its position when it is first sent, and a position is never used for another packet. If a numbered
-// packet ends without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets are
-// then renumbered from 1 under a higher epoch. Before that, those with an unknown outcome are resent under their old
-// positions, because they may have been accepted there.
+// A packet gets its position when it is first sent, and a position is never used for another packet. If a numbered packet ends
+// without being accepted, it leaves a hole, and no later position can be accepted. The remaining packets are then renumbered from
+// 1 under a higher generation number, the epoch. Before that, packets with an unknown outcome are resent under their old
+// positions, because they may have been accepted under those positions.
 import { errorOf } from "../errors.js";
 import { MAX_OVERHEAD } from "../wire/publish.js";
-/** For each producer and repository, the node remembers the receipts of this many positions. */
+/** The limit on one repository's unconfirmed packets. A node remembers this many receipts, so it recognizes any resend. */
 export const MAX_IN_FLIGHT = 1024;
 const MIN_IN_FLIGHT = 16;
 export class Lane {
@@ -24,20 +24,20 @@ export class Lane {
     refusal;
     /** The longest delay that the last answer asked for. */
     askedMs = 0;
-    /** Whether the node has refused this lane's epoch because it knows a higher epoch of the producer. */
+    /** Whether the node has refused the packets because their producer name was opened again, with a higher epoch. */
     fenced = false;
     hole;
     next = 1;
     limit = MAX_IN_FLIGHT;
     sent = 0;
     untidy = false;
-    /** Epoch 0 means that the lane must get an epoch before it sends. `positioned` is false for the lane of an unordered packet. */
+    /** The epoch is the generation of the packet numbers; 0 means none yet. `positioned` is false if packets are not numbered. */
     constructor(epoch, positioned) {
         this.epoch = epoch;
         this.positioned = positioned;
         this.hole = positioned && epoch === 0;
     }
-    /** Notifies the lane that one of its entries was withdrawn. */
+    /** Records that a caller has given up a queued packet, so that the next step removes the packet. */
     withdrawn() {
         this.untidy = true;
     }
@@ -124,8 +124,9 @@ export class Lane {
                 return;
             case "GAP":
             case "UNKNOWN_PRODUCER": {
-                // If the expected position was in this frame, a resend or an earlier try that is still in flight can fill the gap.
-                // Otherwise the gap is permanent: a packet was dropped, or the node has lost its state, as after a restore.
+                // The node lacks an earlier packet. If that packet was in this request, the gap is temporary: the packet will
+                // be resent, or is still in flight. Otherwise the gap is permanent: the packet was dropped, or the node has
+                // lost its state, for example in a restore from a backup.
                 const expected = refusal.code === "GAP" ? refusal.expectedSequence : 1;
                 if (wasSent(expected) || expected > entry.position)
                     return;
@@ -137,7 +138,7 @@ export class Lane {
                 this.hole = this.fenced = true;
                 if (!entry.maybeAccepted)
                     return;
-                // The outcome stays unknown. The node refuses the old epoch, and a resend under a new epoch could store the packet twice.
+                // Give up with an unknown outcome. The node refuses resends with the old numbers, and new numbers could store a duplicate.
                 if (!entry.ended)
                     finish(entry, undefined, errorOf("UNKNOWN", `the packet may have been accepted before its producer was fenced: ${refusal.detail}`));
                 break;
@@ -154,7 +155,7 @@ export class Lane {
         else if (accepted === this.limit)
             this.limit = Math.min(MAX_IN_FLIGHT, this.limit + (this.limit >> 1));
     }
-    /** Removes ended entries. An entry that may have been accepted stays until the outcomes of all later packets are known. */
+    /** Removes finished packets. A packet that may have been stored is kept while a later packet has an unknown outcome. */
     tidy() {
         this.untidy = false;
         const lastUnknown = this.entries.findLastIndex((entry) => entry.maybeAccepted && !entry.ended);
@@ -165,7 +166,6 @@ export class Lane {
                 this.hole = true;
             return false;
         });
-        // If an ended entry remains, `tidy` must run again later.
         this.untidy = this.entries.some((entry) => entry.ended);
     }
 }

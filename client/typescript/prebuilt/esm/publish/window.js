@@ -1,8 +1,8 @@
 import { errorOf } from "../errors.js";
 import { onAbort } from "../timing.js";
 /**
- * Hard limits on the queue. `publish` cannot block, so it queues packets even while the window is full. Without these
- * limits, a caller that never awaits `room` could exhaust the memory.
+ * Hard limits on the queue. `publish` cannot block, so it queues packets even beyond the configured limit. Without
+ * these limits, a caller that never awaits `room` could exhaust the memory.
  */
 const MAX_PACKETS = 1 << 20;
 const MAX_BYTES = 1 << 30;
@@ -28,7 +28,7 @@ export class Window {
             return;
         throw errorOf("RESOURCE_EXHAUSTED", `${this.packets} packets with ${this.bytes} bytes wait for their receipts: await room() before each publish`);
     }
-    /** Adds a packet to the window, and returns its serial number. */
+    /** Counts a packet as unconfirmed, and returns its serial number. */
     add(bytes) {
         this.packets++;
         this.bytes += bytes;
@@ -47,11 +47,11 @@ export class Window {
                 flush.done();
     }
     async room(signal) {
-        // Check again after each wait, because another caller may have filled the window.
+        // Check again after each wait, because another caller may have used the free room.
         while (this.full)
             await wait(this.roomWaiters, (done) => done, signal);
     }
-    /** Resolves when each packet that is now in the window is stored or has failed. */
+    /** Resolves when each packet that is unconfirmed now is stored or has failed. */
     async flush(signal) {
         if (this.packets > 0)
             await wait(this.flushes, (done) => ({ lastSerial: this.serial, left: this.packets, done }), signal);

@@ -1,5 +1,5 @@
-// The part of "@opentelemetry/api" that the client uses. The application passes that module in, so the package neither
-// depends on it nor makes a bundler look for it.
+// The part of "@opentelemetry/api" that the client uses. The application passes that module in. So this package does
+// not depend on the module, and a bundler does not look for it.
 /** The values of the API's enums `SpanKind` and `SpanStatusCode`. */
 export const CLIENT = 2;
 export const PRODUCER = 3;

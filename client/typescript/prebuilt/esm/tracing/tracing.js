@@ -1,5 +1,5 @@
-// A client makes the spans `send` and `process`, and the nodes make those in between. The packet's traceparent joins them.
-// docs/operate/tracing.md lists the names and attributes, which all clients share.
+// A client makes the spans `send` and `process`, and the nodes make the spans between these two. The packet's
+// traceparent links all the spans. docs/operate/tracing.md lists the names and attributes, which all clients share.
 import { typeName, utf8Length } from "../check.js";
 import { invalid, WaystationError } from "../errors.js";
 import { NoResultError } from "../results/result.js";

@@ -1,5 +1,5 @@
-// Encodes and decodes the message CodePacket. The client checks the fixed limits before it sends a packet, because after a
-// refusal by the node, the following packets need another round trip and a new epoch.
+// Encodes and decodes the message CodePacket. The client checks the fixed limits before it sends a packet. If the node
+// refused the packet instead, all later packets of its repository would have to be renumbered and sent again.
 import { checkFlag, checkInteger, checkNumber, checkText, isBytes, typeName, utf8Length } from "../check.js";
 import { invalid } from "../errors.js";
 import { crc32c } from "./crc32c.js";
@@ -26,8 +26,8 @@ export function checkContent(content) {
     }
 }
 /**
- * Writes the fields of a packet, without a position. The caller must validate `repo`, which is empty for packets from
- * `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
+ * Writes the fields of a packet, except the producer's number for it. The caller must validate `repo`, which is empty for packets
+ * from `Packet.next`. An invalid field throws an InvalidArgumentError, and leaves a part of the packet in the writer.
  */
 export function writePacket(writer, repo, content, options) {
     checkContent(content);

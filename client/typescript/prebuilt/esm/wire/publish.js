@@ -1,8 +1,7 @@
-// The messages PublishStreamRequest and PublishStreamResponse.
 import { malformed, Reader } from "./reader.js";
 import { readRefusal } from "./refusal.js";
 import { varintSize } from "./writer.js";
-/** The maximum number of bytes that the position and the field header add to an encoded packet. */
+/** The most bytes that sending adds to an encoded packet: the field header, and the producer's name, epoch and number. */
 export const MAX_OVERHEAD = 160;
 /** Encodes a frame. `producer` is the producer's name, encoded as the first field of a Position message. */
 export function writeFrame(writer, packets, producer) {

@@ -67,7 +67,6 @@ export class Reader {
         }
         return decoder.decode(new Uint8Array(this.buffer.buffer, this.buffer.byteOffset + start, size));
     }
-    /** Returns a reader of a nested message. */
     message() {
         const start = this.delimited();
         return new Reader(this.buffer, start, this.position);

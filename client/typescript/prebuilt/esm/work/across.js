@@ -1,7 +1,7 @@
 import { isHold, isRetry, Retry } from "./outcomes.js";
 /**
- * Combines concurrent calls for single packets into one call of an `AcrossHandler`. To the worker, these are ordinary
- * handler calls, so its code for order, leases, time limits and drains applies unchanged.
+ * Combines concurrent calls for single packets into one call of the user's batch handler. The worker sees only ordinary
+ * calls for single packets, so its code for order, leases, time limits and stopping needs no special case for batches.
  */
 export class Batcher {
     handler;
@@ -18,7 +18,7 @@ export class Batcher {
         this.waitMs = waitMs;
         this.concurrency = concurrency;
     }
-    /** The Runner that the worker calls. It adds the call's packet to the next batch, and resolves with that packet's result. */
+    /** The worker's handler for single packets. It adds the packet to the next batch, and resolves with that packet's result. */
     join = async (call) => {
         const [packet] = call.packets;
         call.limitFrom = Infinity;

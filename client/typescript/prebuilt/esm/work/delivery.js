@@ -30,7 +30,7 @@ export class Delivery {
     /** When the lease expires, according to the node's clock. */
     leaseExpiresAt = 0;
     redelivered = false;
-    /** Whether this is an extra packet of a large lease. Such a packet uses no credit. */
+    /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra = false;
     finished = false;
     result = undefined;
@@ -147,7 +147,7 @@ export class Delivery {
     [RESTART_LIMIT](delayMs) {
         this.#call.limitFrom = performance.now() + delayMs;
     }
-    /** Attaches the packet to a handler call. If the call does not settle the packet, it is attached to another call later. */
+    /** Attaches the packet to a handler call. If an earlier call left the packet unsettled, the result from that call is discarded. */
     join(call) {
         this.#call = call;
         this.discardReply();
@@ -185,7 +185,7 @@ export class Delivery {
             throw new Retry({ message: error.message, afterMs: NO_CODEC_RETRY_MS, uncharged: true });
         }
     }
-    /** Discards the result and the next packets. The reported cost stays, because it also applies to a failed attempt. */
+    /** Discards the handler's result and follow-up packets. The reported cost stays, because it also applies to a failed attempt. */
     discardReply() {
         this.finished = false;
         this.result = this.nextPackets = undefined;

@@ -4,13 +4,13 @@ import { Outcome } from "./messages.js";
 import { isDead, isHold, isRetry, LeaseLost, TimeLimitExceeded } from "./outcomes.js";
 import { ReadAhead } from "./readahead.js";
 import { doneSettlement, failedSettlement, releaseSettlement } from "./settlement.js";
-/** How long a lease waits for a free handler before it is returned. It also limits how long a suspect packet waits to run alone. */
+/** How long a lease waits for a free handler before it is returned. It also limits how long an `isolated` packet waits to run alone. */
 const MAX_WAIT_MS = 1000;
-/** After this many consecutive packets, a lane yields to the other lanes. */
+/** After this many consecutive packets of one repository, the other waiting repositories get their turn. */
 const PACKETS_PER_TURN = 32;
-/** For this long after a HoldGroup, new deliveries are released, because their partition may not know of the hold yet. */
+/** After a handler pauses the group, packets that arrive within this time are given back. Other partitions learn of the pause late. */
 const HOLD_SPREAD_MS = 250;
-/** Starts handler calls for the ledger's lanes, and turns their outcomes into settlements. */
+/** Starts handler calls for the repositories that have leased packets, and turns the calls' outcomes into settlements. */
 export class Dispatcher {
     config;
     ledger;
@@ -18,7 +18,7 @@ export class Dispatcher {
     host;
     readAhead;
     breaker;
-    /** The number of calls whose settlements are not in the ledger yet. */
+    /** The number of handler calls whose settlements have not been recorded yet. */
     running = 0;
     /** If true, no further handler calls start. */
     draining = false;
@@ -26,8 +26,8 @@ export class Dispatcher {
     canReturn = false;
     unconfirmedReturns = 0;
     /**
-     * The lane whose suspect packet is next. That packet may have killed its earlier workers, so it starts
-     * only when no other packet waits in this worker. Otherwise repeated crashes would turn harmless packets into dead letters too.
+     * The repository whose next packet may have crashed earlier workers. That packet starts only when no other packet waits in this worker.
+     * Otherwise each crash would use up an attempt of every packet that the worker holds, and harmless packets would become dead letters too.
      */
     isolated;
     isolatedAt = 0;
@@ -116,7 +116,7 @@ export class Dispatcher {
             lane.runnable = false;
         return lane;
     }
-    /** Reports whether to release a lane's remaining packets, because the group is held or the handler is too slow for a large lease. */
+    /** Reports whether to give back a lease's remaining packets: the group is paused, or an oversized lease is going too slowly. */
     mustRelease(lane) {
         if (lane.heldToken === lane.token)
             return true;
@@ -253,7 +253,7 @@ export class Dispatcher {
         call.onAbandon?.();
         this.end(lane, call, true, reason);
     }
-    /** Removes the leases that should go back to the node, such as those that have waited too long. If `all` is true, it removes every waiting lease. */
+    /** Removes and returns the unstarted leases to give back, such as those that waited too long. If `all` is true, none is kept. */
     takeReturns(now, all) {
         const returns = [];
         if (!this.canReturn)

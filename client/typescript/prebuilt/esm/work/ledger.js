@@ -3,7 +3,7 @@ import { LeaseLost } from "./outcomes.js";
 /** The worker's state for one repository. */
 export class Lane {
     repo;
-    /** The lease token of the newest grant. */
+    /** The token of the repository's newest lease. */
     token = 0;
     queue = [];
     /** The highest sequence of all packets that were queued. */
@@ -13,13 +13,13 @@ export class Lane {
     /** The unanswered settlements, in the order in which their packets finished. */
     settlements = [];
     resendAt = 0;
-    /** Whether a packet of the grant has failed. */
+    /** Whether a packet of the current lease has failed. */
     failed = false;
     /** Whether the lease has expired or was revoked. */
     lost = false;
-    /** True if the lease was lost on an earlier stream. The node may then redeliver the grant. */
+    /** True if the lease was given up on an earlier stream. If the lease is still valid, the node delivers its packets again. */
     mayRegain = false;
-    /** The token of a grant whose packets must not start because of a group hold. */
+    /** The token of a lease whose packets must not start, because a handler has paused the whole group. */
     heldToken = 0;
     leaseMs = 0;
     /** After this time, packets may not start until the node confirms a renewal. */
@@ -29,12 +29,12 @@ export class Lane {
     renewAt = 0;
     /** The send times of the unanswered renewals. */
     renewalsSent = [];
-    /** How long renewals have been refused on this stream. A delayed answer is not a refusal, because it may be queued behind deliveries. */
+    /** For how long the node has refused renewals on this stream. A late answer is no refusal: it may be queued behind deliveries. */
     refusedMs;
-    /** Whether the lane is in the dispatcher's queue. `waitingSince` is the time at which it was queued. */
+    /** Whether the repository is queued for a free handler, and since when. */
     runnable = false;
     waitingSince = 0;
-    /** How many packets of the newest grant are finished. `handlerMs` is their total handler time. */
+    /** How many packets of the newest lease are finished, and how long their handlers took in total. */
     handled = 0;
     handlerMs = 0;
     constructor(repo) {
@@ -50,7 +50,7 @@ export class Lane {
     isStale(delivery) {
         return this.lost || delivery.leaseToken !== this.token;
     }
-    /** Reports whether this packet of the newest grant is queued, running or being settled. */
+    /** Reports whether this packet of the newest lease is queued, running or being settled. */
     contains(sequence) {
         if (sequence > this.highestSequence)
             return false;
@@ -68,24 +68,24 @@ const MIN_RESEND_DELAY_MS = 5;
 /** How long renewals may be refused before another node is tried. It is longer than a leader election. */
 const RENEWAL_PATIENCE_MS = 2500;
 /**
- * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock
- * and no IO; times are milliseconds on the caller's monotonic clock. Its rules:
+ * Tracks what a worker holds: leases, their deliveries, and unanswered settlements. It has no clock and no IO; times
+ * are milliseconds on the caller's monotonic clock. Its rules:
  *
- * - The packets of one repository run one at a time, in the order of their grant.
+ * - A grant is one lease with its packets. A repository's packets run one at a time, in the order of delivery.
  * - A failure ends its grant. The remaining packets are dropped, and the node grants them again.
- * - A grant that is redelivered after a reconnect adds only unknown packets, so none runs twice.
- * - The clock alone never ends a lease, because the node renews it while the event loop is blocked.
- * After a lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when
- *   the node says so, or when the event loop has run for a lease's length without a confirmation.
+ * - After a reconnect, a grant may arrive again. Only unknown packets are added, so no packet runs twice.
+ * - The clock alone never ends a lease, because the node renews the lease while the event loop is blocked. After a
+ *   lease's expiry time, no packet starts until a renewal is confirmed. The lease is lost when the node says so, or
+ *   when the event loop has run for a lease's length without a confirmed renewal.
  */
 export class Ledger {
     onExpired;
     lanes = new Map();
-    /** The lanes with unsent settlements. */
+    /** The repositories with unsent settlements. */
     unsent = new Set();
     /** The number of settlements that the node has not answered. */
     unanswered = 0;
-    /** Maps each repository to the token of its newest grant that has ended on this stream. Late deliveries of that grant must not run. */
+    /** For each repository, the token of the newest lease that has ended on this stream. Late packets of that lease must not run. */
     endedGrants = new Map();
     /** `onExpired` is called when the lease of a running handler expires. It is not called for a revoked lease. */
     constructor(onExpired) {
@@ -199,7 +199,7 @@ export class Ledger {
             this.lose(lane, LeaseLost.from(error));
         return undefined;
     }
-    /** Ends a grant that the node has revoked. The revocation may arrive before the grant's deliveries. */
+    /** Ends a lease that the node has revoked. The revocation may arrive before the lease's packets. */
     revoke({ repo, token }, error) {
         const lane = this.lanes.get(repo);
         if (lane !== undefined && token >= lane.token)
@@ -240,7 +240,7 @@ export class Ledger {
             this.onExpired?.(lane.repo, reason);
         lane.call?.abort(reason);
     }
-    /** Forgets a grant, because the node is taking its packets back. */
+    /** Forgets a lease, because the node is taking its packets back. */
     giveBack(lane) {
         this.endGrant(lane);
         this.dropIfUnused(lane);
@@ -261,7 +261,8 @@ export class Ledger {
     dropIfUnused(lane) {
         if (lane.queue.length > 0 || lane.call !== undefined || lane.settlements.length > 0)
             return;
-        // Keep the lane while a renewal is unanswered. Otherwise the answer could be applied to a new lane of the same grant.
+        // Keep the lane until its renewals are answered. Otherwise more packets of this lease could recreate the lane, and
+        // an old answer would be mistaken for the answer to a newer renewal.
         if (lane.renewalsSent.length > 0)
             return;
         if (this.lanes.get(lane.repo) === lane)
@@ -278,7 +279,7 @@ export class Ledger {
         this.endedGrants.set(repo, Math.max(token, this.endedGrants.get(repo) ?? 0));
     }
 }
-/** Turns a settlement into a failure if the node permanently refuses its next packets, so that a later dead letter shows the cause. */
+/** Fails the attempt if the node permanently refuses a settlement's follow-up packets. A later dead letter then shows the cause. */
 function failIfNextRefused(settlement, error) {
     if (settlement.next === undefined)
         return false;

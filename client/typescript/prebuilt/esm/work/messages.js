@@ -3,9 +3,8 @@ import { readError } from "../wire/refusal.js";
 import { Writer } from "../wire/writer.js";
 import { Delivery } from "./delivery.js";
 export const Outcome = { Done: 1, Retry: 2, Dead: 3, Release: 4 };
-/** An encoded WorkRequest with only the field `pulse` set. */
+/** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export const PULSE = new Uint8Array([0x40, 1]);
-/** Builds one WorkRequest after another. */
 export class WorkRequestWriter {
     writer = new Writer(4096);
     get length() {

@@ -1,7 +1,7 @@
 // The hooks for "waystation/pool". They are global symbols, because a bundled program and the pool may load separate copies of this package.
-/** The key of an optional method of a handler. The worker calls that method before the warm-up. */
+/** Names a handler's optional method that starts its threads or processes. The worker calls it before the user's warm-up. */
 export const OPEN = Symbol.for("waystation.handler.open");
-/** The key of an optional method of a packet. That method restarts the time limit after a given delay. */
+/** Names a packet's optional method that restarts the handler's time limit after a given delay. */
 export const RESTART_LIMIT = Symbol.for("waystation.packet.restartLimit");
 /** The key of a packet's tracing data. If tracing is on, the client sets that data before each handler call. */
 export const TRACE = Symbol.for("waystation.packet.trace");

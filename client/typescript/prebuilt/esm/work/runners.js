@@ -1,5 +1,4 @@
 import { isDead } from "./outcomes.js";
-/** Runs the handler of `work`. */
 export function singleRunner(handler) {
     return (call) => {
         const [packet] = call.packets;
@@ -32,7 +31,7 @@ export function batchRunner(handler) {
         }
     };
 }
-/** Returns the packets that precede the first damaged packet. The damaged packet fails once it is the first packet of a call. */
+/** Returns the packets before the first one whose content is damaged. Throws if the call's very first packet is damaged. */
 async function intactPackets(call) {
     const intact = [];
     for (const packet of call.packets) {

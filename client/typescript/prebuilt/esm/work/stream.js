@@ -7,7 +7,7 @@ import { FrameSplitter, PULSE } from "./messages.js";
 const SILENCE_MS = 12_000;
 /** How long to wait for the last frame of a stream that is ending. */
 const LAST_FRAME_MS = 1000;
-/** How long the first packets wait for the first pulse. Until that pulse arrives, the node cannot detect a frozen worker. */
+/** How long packets wait for the first keep-alive request (pulse). Without a pulse, the node cannot detect a frozen process. */
 const FIRST_PULSE_MS = 1000;
 const FRAME_RESPONSE = 0;
 const FRAME_END = 1;

@@ -24,7 +24,8 @@ async function load(url, name) {
     const handler = exported(name).find((f) => typeof f === "function");
     if (handler === undefined)
         throw new Error(`it exports no function as "${name}"`);
-    // The handler's module must export the OpenTelemetry API, because the worker cannot pass its copy to another thread or process.
+    // The handler's module must export the OpenTelemetry API, because the worker cannot pass its own copy of the API to
+    // another thread or process.
     const api = exported("tracing").find(api_js_1.isOpenTelemetry);
     return (input, span) => (api && span ? api.context.with((0, traceparent_js_1.contextOf)(api, (0, traceparent_js_1.parseTraceparent)(span)), () => handler(input)) : handler(input));
 }

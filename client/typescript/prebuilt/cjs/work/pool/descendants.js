@@ -2,8 +2,8 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.descendants = descendants;
 exports.killAll = killAll;
-// Finds and kills a handler's subprocesses, so that they do not run during the packet's next attempt. A process group would be
-// simpler, but would hide them from the terminal's and the supervisor's signals.
+// Finds and kills a handler's subprocesses, so that they do not run during the packet's next attempt. A process group
+// would be simpler, but the subprocesses would then miss the signals from the terminal and the supervisor.
 const node_fs_1 = require("node:fs");
 /** Returns the ids of all descendants of a process, parents first. It works only on Linux. */
 function descendants(pid) {

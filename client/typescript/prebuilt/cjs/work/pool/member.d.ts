@@ -1,7 +1,6 @@
 import type { EventEmitter } from "node:events";
 import { type BatchPacket, type Traced } from "../packet.js";
 import { type Command } from "./protocol.js";
-/** A thread or a process. */
 export interface Child {
     kind: string;
     /** Emits "message", "error" and "exit". */

@@ -1,5 +1,5 @@
-// Finds and kills a handler's subprocesses, so that they do not run during the packet's next attempt. A process group would be
-// simpler, but would hide them from the terminal's and the supervisor's signals.
+// Finds and kills a handler's subprocesses, so that they do not run during the packet's next attempt. A process group
+// would be simpler, but the subprocesses would then miss the signals from the terminal and the supervisor.
 import { readdirSync, readFileSync } from "node:fs";
 /** Returns the ids of all descendants of a process, parents first. It works only on Linux. */
 export function descendants(pid) {
