@@ -179,8 +179,7 @@ class Session:
         return None
 
     def finish(self, lane: Lane, verdicts: list[Verdict]) -> None:
-        """Settle the first running packets, one for each verdict. Queue the others again, unless the lease has ended.
-        """
+        """Settle the first running packets, one for each verdict. Queue the others again if the lease is open."""
         packets, lane.running = lane.running, []
         self.running -= 1
         if verdicts.count(PLAIN_DONE) == len(packets):

@@ -1,5 +1,4 @@
-"""One call of `work`: it starts the handlers' threads, tasks or processes, replaces stuck ones, and waits for the end.
-"""
+"""One call of `work`: it starts the handlers' threads, tasks or processes, replaces stuck ones, and waits."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""A private, temporary queue for remote control and events. It reads its exchange's repository without taking leases.
-"""
+"""A private, temporary queue for remote control and events. It reads its exchange's repository without leases."""
 
 from __future__ import annotations
 
