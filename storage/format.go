@@ -12,6 +12,9 @@ const (
 	LogFormat   = 2
 	StateFormat = 6 // this version also applies to entries, and to exports without packed payloads
 
+	// DetachedLogFormat is the format of a log whose retired files may hold detached entries, and so must not be deleted at a start.
+	DetachedLogFormat = 3
+
 	// PackedStateFormat is the format version of a state, an export or a backup that may hold compressed packets.
 	PackedStateFormat = 14
 
@@ -68,6 +71,39 @@ func RaiseStateFormat(fs FS, dir string, version int) error {
 		return fmt.Errorf("raise the state's format: %w", err)
 	}
 	return nil
+}
+
+// detachedFile repeats that a log has DetachedLogFormat. FORMAT has no checksum, and one flipped bit in it must not make
+// a start delete a backlog.
+const detachedFile = "DETACHED"
+
+// RaiseLogFormat durably records that a log has DetachedLogFormat.
+func RaiseLogFormat(fs FS, dir string) error {
+	err := writeAtomic(fs, dir, detachedFile, "The old .seg files in this folder may hold waiting packets. Never delete them.\n")
+	if err == nil {
+		err = writeAtomic(fs, dir, formatFile, formatText("log", DetachedLogFormat))
+	}
+	if err != nil {
+		return fmt.Errorf("raise the log's format: %w", err)
+	}
+	return nil
+}
+
+// IsLogFormatRaised reports whether RaiseLogFormat was ever called for a log that has passed CheckFormat. If only one of
+// the two files says so, it writes both again.
+func IsLogFormatRaised(fs FS, dir string) (bool, error) {
+	text, err := readSmallFile(fs, fs.PathJoin(dir, formatFile))
+	if err != nil {
+		return false, fmt.Errorf("read format: %w", err)
+	}
+	_, err = fs.Stat(fs.PathJoin(dir, detachedFile))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return false, fmt.Errorf("read format: %w", err)
+	}
+	if raised := text != formatText("log", LogFormat); raised == (err == nil) {
+		return raised, nil
+	}
+	return true, RaiseLogFormat(fs, dir)
 }
 
 func formatText(name string, version int) string {

@@ -33,7 +33,7 @@ func TestFormatRefused(t *testing.T) {
 		file, text string
 		want       []string
 	}{
-		"newer":   {"FORMAT", "waystation log 3\n", []string{"data/log", "log format 3", "up to 2", "run the version"}},
+		"newer":   {"FORMAT", "waystation log 4\n", []string{"data/log", "log format 4", "up to 3", "run the version"}},
 		"older":   {"FORMAT", "waystation log 1\n", []string{"log format 1", "needs 2", "run the version"}},
 		"state":   {"FORMAT", "waystation state 6\n", []string{"data/log/FORMAT", "not a folder"}},
 		"damaged": {"FORMAT", "waystation log 2", []string{"damaged"}},

@@ -30,6 +30,8 @@ type segment struct {
 	end    atomic.Int64 // end of the last frame; later bytes are meaningless
 	refs   atomic.Int32
 	pieces storage.FilePieces
+	// hasDetached means that the file must outlive the segment's retirement. segmentLog.mu guards it.
+	hasDetached bool
 
 	// Only the writer uses these fields.
 	direct     *directFile // the same file, for direct IO; nil if unsupported

@@ -36,6 +36,7 @@ type segmentLog struct {
 	newNonce      func() uint64
 	onRealDisk    bool
 	cleanupWanted chan struct{}
+	formatRaised  bool // the folder has storage.DetachedLogFormat; used by open and Log.Detach only
 
 	// writeMu serializes writers, and is held during IO. Readers need none of the fields that it
 	// guards.
@@ -62,8 +63,10 @@ type segmentLog struct {
 	recycled       []retiredFile // oldest first
 	unusedRecycled int           // how many of the recycled files were already there after the last cleanup
 	removing       []retiredFile
-	retiredBytes   int64  // size of the retiring, recycled and removing files
-	scrubBelow     uint32 // segments below this number must be removed (segment_scrub.go)
+	detached       map[uint32]*detachedFile // by segment number (segment_detached.go)
+	openDetached   []*detachedFile          // in the order in which they were opened
+	retiredBytes   int64                    // size of the retiring, detached, recycled and removing files
+	scrubBelow     uint32                   // segments below this number must be removed (segment_scrub.go)
 
 	chunkCache chunkCache
 	readAhead  storage.ReadAhead
@@ -74,7 +77,7 @@ func newSegmentLog(c *LogConfig, faults storage.FaultRecorder) *segmentLog {
 	l := &segmentLog{
 		fs: &storage.RetryFS{FS: cmp.Or(c.FS, storage.RealDisk()), Dir: c.Dir, Store: "log", Log: c.Logger}, syncDelayer: findSyncDelayer(c.FS),
 		dir: c.Dir, segmentBytes: c.SegmentBytes, log: c.Logger, faults: faults, newNonce: c.Nonce, index: newSegmentIndex(),
-		blocks: newBlockWriter(c.SegmentBytes / 16), cleanupWanted: make(chan struct{}, 1),
+		blocks: newBlockWriter(c.SegmentBytes / 16), cleanupWanted: make(chan struct{}, 1), detached: map[uint32]*detachedFile{},
 	}
 	if l.newNonce == nil {
 		l.newNonce = randomNonce
@@ -236,7 +239,10 @@ func (l *segmentLog) Close() error {
 func (l *segmentLog) closeFiles() error {
 	l.mu.Lock()
 	all := l.segments
-	l.segments = nil
+	for _, f := range l.openDetached {
+		all = append(all, f.open)
+	}
+	l.segments, l.detached, l.openDetached = nil, nil, nil
 	l.mu.Unlock()
 	var errs []error
 	for _, s := range all {

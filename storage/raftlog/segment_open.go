@@ -15,8 +15,11 @@ import (
 
 // open opens or creates the log. It always starts a new segment, so that nothing is appended after a
 // torn write.
-func (l *segmentLog) open() error {
-	if err := storage.CheckFormat(l.fs, l.dir, "log", storage.LogFormat, storage.LogFormat); err != nil {
+func (l *segmentLog) open() (err error) {
+	if err := storage.CheckFormat(l.fs, l.dir, "log", storage.LogFormat, storage.DetachedLogFormat); err != nil {
+		return err
+	}
+	if l.formatRaised, err = storage.IsLogFormatRaised(l.fs, l.dir); err != nil {
 		return err
 	}
 	w, err := storage.OpenWitness(l.fs, l.dir)
@@ -94,12 +97,31 @@ func (l *segmentLog) listSegments() ([]segmentFile, error) {
 		}
 	}
 	slices.SortFunc(files, func(a, b segmentFile) int { return cmp.Compare(a.number, b.number) })
-	for i := range files {
+	oldestNeeded := uint32(0)
+	for i := len(files) - 1; i >= 0; i-- {
+		// A backlog can fill thousands of retired files. Only the newest of them is read, because restoreHeader may need it.
+		if l.formatRaised && files[i].number+1 < oldestNeeded {
+			return files[i+1:], l.addDetached(files[:i+1])
+		}
 		if err := l.readHeader(&files[i]); err != nil {
 			return nil, err
 		}
+		oldestNeeded = max(oldestNeeded, files[i].header.oldestNeeded)
 	}
 	return files, nil
+}
+
+// addDetached lists retired files as detached. It does not open them.
+func (l *segmentLog) addDetached(files []segmentFile) error {
+	for _, f := range files {
+		info, err := l.fs.Stat(f.path)
+		if err != nil {
+			return &storage.FileError{Op: "stat", Name: f.path, Err: err}
+		}
+		l.detached[f.number] = &detachedFile{size: info.Size()}
+		l.retiredBytes += info.Size()
+	}
+	return nil
 }
 
 // readHeader uses any intact copy of the header.
@@ -168,6 +190,7 @@ func (l *segmentLog) replaySegment(needed []segmentFile, i int, t *logTail) erro
 		return fmt.Errorf("open %s: %w", f.path, err)
 	}
 	s := openSegment(f.path, f.header, file)
+	s.hasDetached = l.formatRaised
 	l.segments = append(l.segments, s)
 	if i == len(needed)-1 {
 		return l.replayTail(s, t)
@@ -247,11 +270,16 @@ func (l *segmentLog) markAllDamaged(segment uint32, seq uint64, what string) {
 	l.index.setRecord(string([]byte{prefixLostFrames}), smallRecord{damageText(err), segment}, seq)
 }
 
-// removeUnneeded recycles or removes retired segments, and removes a segment whose creation was
-// interrupted.
+// removeUnneeded recycles or removes retired segments, unless they may have detached entries. It also removes
+// a segment whose creation was interrupted.
 func (l *segmentLog) removeUnneeded(files []segmentFile, next segmentHeader) error {
 	for _, f := range files {
 		if f.number >= next.oldestNeeded && f.number < next.number {
+			continue
+		}
+		if f.number < next.oldestNeeded && l.formatRaised {
+			l.detached[f.number] = &detachedFile{size: f.size}
+			l.retiredBytes += f.size
 			continue
 		}
 		if f.number < next.oldestNeeded && f.size >= l.segmentBytes/2 {

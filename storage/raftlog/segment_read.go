@@ -10,17 +10,21 @@ import (
 	"github.com/waystation/waystation/storage"
 )
 
-// pinLocked returns a segment with a new reference, or nil if it is gone. The caller must unpin it.
+// segmentLocked returns a segment that is not retired, or nil.
+func (l *segmentLog) segmentLocked(number uint32) *segment {
+	if len(l.segments) == 0 || number < l.segments[0].header.number || number > l.active().header.number {
+		return nil
+	}
+	return l.segments[number-l.segments[0].header.number]
+}
+
+// pinLocked returns a segment with a new reference, or nil if it is retired. The caller must unpin it.
 func (l *segmentLog) pinLocked(number uint32) *segment {
-	if len(l.segments) == 0 || number < l.segments[0].header.number {
-		return nil
+	s := l.segmentLocked(number)
+	if s != nil {
+		s.refs.Add(1)
 	}
-	i := int(number - l.segments[0].header.number)
-	if i >= len(l.segments) {
-		return nil
-	}
-	l.segments[i].refs.Add(1)
-	return l.segments[i]
+	return s
 }
 
 func (l *segmentLog) unpin(s *segment) {
@@ -65,24 +69,33 @@ func (l *segmentLog) Get(key []byte) ([]byte, io.Closer, error) {
 		return nil, nil, corruptLog(key, errDamaged)
 	}
 	defer l.unpin(s)
+	b, err := l.cachedChunk(s, p, key)
+	if err != nil {
+		return nil, nil, err
+	}
+	return b.value, b, nil
+}
+
+// cachedChunk returns the verified chunk with that key, of the entry at p. The caller must close it.
+func (l *segmentLog) cachedChunk(s *segment, p entryLocation, key []byte) (*chunkBuffer, error) {
 	n := chunkOf(key)
 	length := chunkLen(int(p.size), n)
 	if length < 0 {
-		return nil, nil, storage.ErrNotFound
+		return nil, storage.ErrNotFound
 	}
 	off := int64(p.off) + int64(n)*chunkStride
 	at := chunkAddress{s.header.number, uint32(off)}
 	if b := l.chunkCache.get(at); b != nil {
-		return b.value, b, nil
+		return b, nil
 	}
 	b := l.chunkCache.newBuffer(at)
 	value, err := readChunk(s, off, b.bytes[:chunkOverhead+length], key)
 	if err != nil {
-		return nil, nil, errors.Join(err, b.Close())
+		return nil, errors.Join(err, b.Close())
 	}
 	b.value = value
 	l.chunkCache.put(b)
-	return value, b, nil
+	return b, nil
 }
 
 var errUnreadable = errors.New("the disk cannot read it")
@@ -136,19 +149,19 @@ func (nothingToClose) Close() error { return nil }
 // ReadAhead hints that a payload is about to be read with ReadAt, and that adjacent payloads may be read soon. It
 // does not wait for the disk, and ignores invalid arguments.
 func (l *Log) ReadAhead(g storage.RaftGroupID, index uint64, off, n int) {
-	if kv, ok := l.kv.(*segmentLog); ok {
-		kv.observeRead(g, index, off, n)
+	kv, ok := l.kv.(*segmentLog)
+	if !ok {
+		return
+	}
+	if p, s, _ := kv.locate(g, index); s != nil {
+		defer kv.unpin(s)
+		kv.observeRead(s, p, off, n)
 	}
 }
 
-// observeRead reports a read to l.readAhead. For a large entry, read-ahead stays within the entry, because
-// the neighbouring entries may belong to partitions that other nodes deliver.
-func (l *segmentLog) observeRead(g storage.RaftGroupID, index uint64, off, n int) {
-	p, s, _ := l.locate(g, index)
-	if s == nil {
-		return
-	}
-	defer l.unpin(s)
+// observeRead reports a read in the entry at p to l.readAhead. For a large entry, read-ahead stays within the entry,
+// because the neighbouring entries may belong to partitions that other nodes deliver.
+func (l *segmentLog) observeRead(s *segment, p entryLocation, off, n int) {
 	from, to := int64(0), s.end.Load()&^(storage.BlockSize-1) // exclude the last block, because it is still being written
 	if p.size >= storage.ReadAheadBytes/2 {
 		from, to = int64(p.off), min(to, int64(p.off)+int64(storedBytes(int(p.size))))
@@ -193,6 +206,11 @@ func (l *segmentLog) readRange(g storage.RaftGroupID, index uint64, off, end int
 	if end > int(c.location.size) {
 		return dst, fmt.Errorf("%w: %d of %d bytes", storage.ErrRange, end, c.location.size)
 	}
+	return readRangeOf(s, c, off, end, dst)
+}
+
+// readRangeOf appends the bytes [off, end) of an entry's data to dst. The range must be inside the entry.
+func readRangeOf(s *segment, c liveEntry, off, end int, dst []byte) ([]byte, error) {
 	buf := readBuffers.Get().(*[]byte)
 	defer readBuffers.Put(buf)
 	grown := slices.Grow(dst, end-off)

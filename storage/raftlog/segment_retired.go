@@ -12,6 +12,8 @@ import (
 //  2. recycled, from which the next segments take their files;
 //  3. removing, if the file cannot be reused, or was not reused for a while.
 //
+// A segment with detached entries waits between the first two lists (segment_detached.go).
+//
 // Commits only move files between the lists. Log.CleanUp and Log.ReclaimSpace remove them. A start
 // treats every file below the oldest needed segment as retired, whole or partly removed.
 
@@ -83,12 +85,21 @@ func (l *segmentLog) releaseRetired(s *segment) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if unread && f.size >= l.segmentBytes/2 && s.header.number >= l.scrubBelow {
+	if s.hasDetached {
+		l.detached[s.header.number] = &detachedFile{size: f.size}
+	} else {
+		l.listRetiredLocked(s.header.number, f, unread)
+	}
+	return nil
+}
+
+// listRetiredLocked lists the file of a segment for reuse if that is allowed and useful, and otherwise for removal.
+func (l *segmentLog) listRetiredLocked(number uint32, f retiredFile, mayReuse bool) {
+	if mayReuse && f.size >= l.segmentBytes/2 && number >= l.scrubBelow {
 		l.recycled = append(l.recycled, f)
 	} else {
 		l.removing = append(l.removing, f)
 	}
-	return nil
 }
 
 // takeRecycled takes the newest recycled file, if there is one.

@@ -18,6 +18,9 @@ const scrubRoomBytes = 2 * allocateStep
 // files, including the recycled ones. Commits continue meanwhile. When Scrub returns nil, the
 // removal is durable.
 //
+// It returns ErrDetachedLeft if only old files with detached entries remain. The caller must then release them, and
+// call FinishScrub.
+//
 // It returns ErrNoRoom if the pacer refuses a step. After an error or a crash the log is intact, and
 // Scrub must be called again. It must not be called concurrently with itself.
 func (l *Log) Scrub(ctx context.Context, p storage.ScrubPacer) error {
@@ -27,6 +30,17 @@ func (l *Log) Scrub(ctx context.Context, p storage.ScrubPacer) error {
 	}
 	if err := kv.scrub(ctx, p); err != nil {
 		return fmt.Errorf("scrub log: %w", err)
+	}
+	return nil
+}
+
+// ErrDetachedLeft means that a scrub waits for Log.Release of the segments that have DetachedSegment.BlocksScrub.
+var ErrDetachedLeft = errors.New("old files still hold detached entries")
+
+// FinishScrub continues a Scrub that has returned ErrDetachedLeft. It may return that error again.
+func (l *Log) FinishScrub() error {
+	if kv, ok := l.kv.(*segmentLog); ok {
+		return kv.removeOldFiles()
 	}
 	return nil
 }
@@ -102,6 +116,9 @@ func (l *segmentLog) oldSegmentsRetired() bool {
 // removeOldFiles removes the old files that are left, and syncs the folder. It goes by the folder's
 // listing, because removeStep forgets a file that it could not remove.
 func (l *segmentLog) removeOldFiles() error {
+	if l.hasOldDetached() {
+		return ErrDetachedLeft
+	}
 	for more := true; more; {
 		_, _, more = l.removeStep(true)
 	}
@@ -120,4 +137,15 @@ func (l *segmentLog) removeOldFiles() error {
 		return l.faults.Set(&storage.FileError{Op: "sync folder", Name: l.dir, Err: err})
 	}
 	return nil
+}
+
+func (l *segmentLog) hasOldDetached() bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for number := range l.detached {
+		if number < l.scrubBelow {
+			return true
+		}
+	}
+	return false
 }
