@@ -17,13 +17,14 @@ func (s *State) Check(r storage.Reader, throttle func(bytes int) error) (payload
 	if err != nil {
 		return 0, s.WrapError(err)
 	}
-	c := payloadChecker{state: s, m: &m.View, throttle: throttle}
+	c := payloadChecker{state: s, snapshot: r, m: &m.View, throttle: throttle}
 	err = m.References(c.visit)
 	return c.payloads, s.WrapError(err)
 }
 
 type payloadChecker struct {
 	state    *State
+	snapshot storage.Reader
 	m        *repository.View // of the snapshot
 	throttle func(int) error
 	payloads uint64
@@ -45,6 +46,9 @@ func (c *payloadChecker) visit(ref repository.Ref) error {
 // checkInSnapshot checks a payload that is gone from the live state, because it was settled after
 // the snapshot. If it was spilled before the snapshot, the snapshot must contain it.
 func (c *payloadChecker) checkInSnapshot(ref repository.Ref) error {
+	if _, detached, err := c.state.DetachedPlace(c.snapshot, ref.Index); err != nil || detached {
+		return err
+	}
 	data, ok, err := c.m.ReadSpill(ref)
 	switch {
 	case err != nil:

@@ -15,7 +15,7 @@ import (
 // Log is the raft log, which holds the payloads until they are spilled.
 type Log interface {
 	// ReadAt appends n bytes of an entry, from offset off, to dst. It returns storage.ErrCompacted
-	// for a truncated entry.
+	// for a truncated entry, unless the entry is detached.
 	ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error)
 }
 

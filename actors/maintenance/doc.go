@@ -5,7 +5,8 @@
 // ids, old results and deleted groups. Apply executes them on all replicas.
 //
 // On every replica, a Spiller (spill.go) copies the payloads that are still needed from the log to
-// the state, so that the log can be truncated. The spill is local and is not replicated.
+// the state, so that the log can be truncated. Or it records where they stay in the log's files (detach.go).
+// Both are local and are not replicated.
 //
 // The package has no goroutine of its own. Package delivery runs the Scheduler, and lends it one to
 // read the payloads for a walk. The raft engine runs the Spiller. The tests with real partitions are in

@@ -73,9 +73,17 @@ func (s *Spiller) LiveBytes() int64 {
 // about budget bytes. It returns the last entry that is spilled and the bytes copied. If read
 // returns storage.ErrNoRoom, Spill keeps the entries before that one and returns the error.
 func (s *Spiller) Spill(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (reached uint64, copied int, err error) {
-	for {
+	return s.spillAfter(s.Spilled(), upTo, budget, read, (*repository.Machine).Spill)
+}
+
+// spillEntry is Machine.Spill or Machine.SpillDetached.
+type spillEntry func(m *repository.Machine, index uint64, read func() ([]byte, error), eff *repository.Effects) error
+
+// spillAfter spills the entries that follow the entry after, in batches.
+func (s *Spiller) spillAfter(after, upTo uint64, budget int, read func(uint64) ([]byte, error), spill spillEntry) (reached uint64, copied int, err error) {
+	for reached = after; ; {
 		var n int
-		n, reached, err = s.spillBatch(upTo, min(budget-copied, spillBatchBytes), read)
+		n, reached, err = s.spillBatch(reached, upTo, min(budget-copied, spillBatchBytes), read, spill)
 		copied += n
 		if err != nil || reached >= upTo || copied >= budget {
 			return reached, copied, s.state.WrapError(err)
@@ -83,19 +91,19 @@ func (s *Spiller) Spill(upTo uint64, budget int, read func(index uint64) ([]byte
 	}
 }
 
-func (s *Spiller) spillBatch(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (n int, reached uint64, err error) {
+func (s *Spiller) spillBatch(after, upTo uint64, budget int, read func(uint64) ([]byte, error), spill spillEntry) (n int, reached uint64, err error) {
 	var noRoom error
 	err = s.state.Update(func(m *repository.Machine, eff *repository.Effects) error {
-		for i := 0; i < spillBatchEntries && m.Spilled() < upTo && eff.Bytes() < budget && noRoom == nil; i++ {
-			index := m.Spilled() + 1
-			err := m.Spill(index, func() ([]byte, error) { return read(index) }, eff)
+		for reached = after; reached < min(upTo, after+spillBatchEntries) && eff.Bytes() < budget; reached++ {
+			err := spill(m, reached+1, func() ([]byte, error) { return read(reached + 1) }, eff)
 			if errors.Is(err, storage.ErrNoRoom) {
 				noRoom = err // the core reads before it changes anything, so the batch is still valid
+				break
 			} else if err != nil {
 				return err
 			}
 		}
-		n, reached = eff.Bytes(), m.Spilled()
+		n = eff.Bytes()
 		return nil
 	})
 	if err != nil {

@@ -14,8 +14,8 @@
 //   - Package internal/record has the keys and the records' encodings.
 //   - Package internal/state has the caches, and the reads that Apply and the queries share.
 //   - Package internal/view has the queries of a [View]. It has no Effects, so a write from a query does not compile.
-//   - This package has the [Machine], which embeds its View and applies commands. Only three methods write: Apply,
-//     [Machine.Spill], and [Machine.ImportIDs] (for load tests).
+//   - This package has the [Machine], which embeds its View and applies commands. Only these methods write: Apply,
+//     [Machine.Spill], [Machine.Detach], [Machine.SpillDetached], and [Machine.ImportIDs] (for load tests).
 //
 // # What the caller must do
 //
@@ -23,8 +23,8 @@
 //   - Write each entry's effects in one atomic batch, and make them visible to the [Reader] before the next call.
 //   - Stop the replica if Apply returns an error. Never skip the entry.
 //   - Guard the Machine with one lock, also for queries, because queries fill the same caches as Apply.
-//   - Before truncating the raft log through an index, call [Machine.Spill] for every entry up to that index, and
-//     make those writes durable.
+//   - Before truncating the raft log through an index, call [Machine.Spill] or [Machine.Detach] for every entry up to
+//     that index, and make those writes durable.
 //
 // # Where each command is applied
 //

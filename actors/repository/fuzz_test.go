@@ -81,6 +81,8 @@ func FuzzRecords(f *testing.F) {
 		_ = (&Loan{}).Decode(b)
 		record.DecodeOutcome(b)
 		record.SplitRepo(b)
+		record.DecodePlace(b)
+		record.DecodeDetachedRange(b)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/storage"
 )
 
 var update = flag.Bool("update", false, "write the golden files: only when the format's version rises")
@@ -119,6 +120,10 @@ func goldenRecords() []goldenRecord {
 		{"key/idle", clone(m.state.Keys.IdleProducer(1_700_000_000_000, "acme/api", []byte("p")))},
 		{"key/manifest", clone(m.state.Keys.Manifest(77))},
 		{"key/spill", clone(m.state.Keys.Spill(77, 40, record.SpillSingle))},
+		{"key/detached", clone(m.state.Keys.Detached(77))},
+		{"key/detached-range", clone(m.state.Keys.DetachedRange(77))},
+		{"value/detached", record.AppendPlace(nil, storage.EntryPlace{Segment: 300, Nonce: 9, Offset: 4096, Size: 500})},
+		{"value/detached-range", record.AppendDetachedRange(nil, storage.DetachedRange{Segment: 300, First: 77, Last: 200})},
 		{"key/result", clone(m.state.Keys.Result(8, 3, "acme/api", 7))},
 		{"key/payload", clone(m.state.Keys.Payload(&d.Ref, record.PayloadRedriven, 3, "acme/api", 7))},
 		{"key/redriven", clone(m.state.Keys.Redriven(3, "acme/api", PriorityLow, 9))},

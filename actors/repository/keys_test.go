@@ -27,7 +27,7 @@ func TestRepositoryNamesInKeys(t *testing.T) {
 
 func TestWhichKeysAreLocal(t *testing.T) {
 	for table := range byte(record.TableCount) {
-		testkit.Equal(t, fmt.Sprint("table ", table), IsLocalKey([]byte{0, 3, table, 0}), table == record.TableManifest || table == record.TableSpill)
+		testkit.Equal(t, fmt.Sprint("table ", table), IsLocalKey([]byte{0, 3, table, 0}), bytes.Contains([]byte("\x0f\x10\x2d\x2e"), []byte{table}))
 	}
 	for tail, want := range map[string]bool{"": false, "\x01": false, "\x01x": true, "\x01xy": false, "\x01a": false, "\x02x": false} {
 		testkit.Equal(t, fmt.Sprintf("%q", tail), IsLocalKey([]byte("\x00\x03"+tail)), want)

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
-
-	"github.com/waystation/waystation/actors/repository/internal/record"
 )
 
 // memState is a minimal sorted Reader: a skip list. It overwrites the values that it has returned,
@@ -185,7 +183,7 @@ func (s *memState) first() *skipNode { return s.head.next[0] }
 
 // logical returns the first node from n on whose key is not local to the replica.
 func (n *skipNode) logical() *skipNode {
-	for n != nil && (n.key[2] == record.TableSpill || n.key[2] == record.TableManifest || n.key[2] == record.TableMeta && n.key[3] == record.MetaSpilled) {
+	for n != nil && IsLocalKey([]byte(n.key)) {
 		n = n.next[0]
 	}
 	return n

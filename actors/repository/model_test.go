@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"testing"
 
@@ -228,11 +229,18 @@ func (m *referenceModel) spillSome(rep *testReplica) {
 	n := m.rng.IntN(60)
 	rep.planEntries(m.log)
 	defer rep.planEntries(m.log) // for the next call, after further commands
-	if uint64(n) >= m.index()-rep.m.Spilled() {
+	detach, fromDetached := n%3 == 0, n%8
+	if uint64(n) >= m.index()-rep.m.Spilled() && !detach {
 		alone := rep.standalone(m.log)
 		defer func() { rep.compareStandalone(alone) }()
+		fromDetached = math.MaxInt
 	}
+	rep.spillSomeDetached(m.log, fromDetached)
 	for ; n > 0 && rep.m.Spilled() < m.index(); n-- {
+		if detach {
+			rep.detachNext(m.log)
+			continue
+		}
 		rep.eff.Reset()
 		i := rep.m.Spilled() + 1
 		if err := rep.m.Spill(i, func() ([]byte, error) { return rep.planned[i], nil }, &rep.eff); err != nil {

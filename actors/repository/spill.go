@@ -10,7 +10,7 @@ import (
 
 // The spill is a replica's local copy of the payloads that are still needed when the log is
 // truncated. It affects no decision, and replicas are compared without it. Each entry is spilled
-// once, before it is truncated. From then on its references are resolved in the spill.
+// once, before it is truncated, unless it is detached first (detach.go). From then on its references are resolved in the spill.
 
 // Spill adds writes to eff that copy the still referenced payloads of the entry at index, and
 // advance the spilled index. index must be Spilled()+1. read returns the entry's bytes, and is
@@ -21,15 +21,28 @@ func (m *Machine) Spill(index uint64, read func() ([]byte, error), eff *Effects)
 	if index != m.state.Spilled+1 {
 		return fmt.Errorf("spill entry %d: out of order, entry %d must be spilled next", index, m.state.Spilled+1)
 	}
-	w := spillWriter{m: m, read: read}
-	search := state.SpillSearch{State: &m.state, Index: index, Found: w.copy}
-	if err := search.FindAll(m.state.SpillSurvey.IsSettled(index)); err != nil {
+	if err := m.copyPayloads(index, m.state.SpillSurvey.IsSettled(index), read); err != nil {
 		return err
 	}
-	eff.delete(m.state.Keys.Manifest(index))
+	m.advanceSpilled(index, eff)
+	return nil
+}
+
+// copyPayloads writes the spill records of an entry, and deletes its manifest. It skips the entry's runs if the caller
+// knows that they are settled.
+func (m *Machine) copyPayloads(index uint64, settled bool, read func() ([]byte, error)) error {
+	w := spillWriter{m: m, read: read}
+	search := state.SpillSearch{State: &m.state, Index: index, Found: w.copy}
+	if err := search.FindAll(settled); err != nil {
+		return err
+	}
+	m.eff.delete(m.state.Keys.Manifest(index))
+	return nil
+}
+
+func (m *Machine) advanceSpilled(index uint64, eff *Effects) {
 	eff.set(m.state.Keys.Meta(record.MetaSpilled), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
 	m.state.Spilled = index
-	return nil
 }
 
 // spillWriter copies the still needed parts of one log entry into the state. It reads the entry only when the first part is copied.
@@ -63,6 +76,7 @@ func (m *Machine) dropSpill(index uint64, base uint32) {
 	if index > m.state.Spilled {
 		return
 	}
+	m.state.Released.Add(index)
 	m.eff.delete(m.state.Keys.Spill(index, base, record.SpillRun))
 	if x := &m.state.LastSpilledRun; x.Index == index && x.Base == base {
 		*x = state.SpilledRun{}

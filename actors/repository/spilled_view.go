@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/storage"
 )
 
 // SpilledView presents a partition's records as if all applied entries were spilled. A replica
@@ -15,7 +16,7 @@ import (
 type SpilledView struct {
 	Partition PartitionID
 	State     Reader
-	// Read returns the bytes of an entry that is applied in State but not spilled.
+	// Read returns the bytes of an entry that is applied in State but not spilled. The entry may be detached.
 	Read func(index uint64) ([]byte, error)
 }
 
@@ -27,72 +28,78 @@ func (w *SpilledView) Scan(lower, upper []byte, visit func(key, value []byte) bo
 		return err
 	}
 	s := spilledViewScan{w: w, m: m, lower: lower, upper: upper, visit: visit}
-	from, upTo := m.state.Spilled, m.state.Applied
-	if from >= upTo {
-		return s.emitStored(lower, upper)
+	unspilled, err := DetachedEntries{w.Partition, w.State}.Ranges()
+	if err != nil {
+		return err
 	}
-	mark := state.CloneKey(m.state.Keys.Meta(record.MetaSpilled))
-	for _, step := range []func() error{
-		func() error { return s.emitStored(lower, mark) },
-		func() error { s.emit(mark, binary.BigEndian.AppendUint64(nil, upTo)); return nil },
-		func() error {
-			return s.emitStored(append(state.CloneKey(mark), 0), state.CloneKey(m.state.Keys.Manifest(from+1)))
-		},
-		func() error {
-			return s.emitStored(state.CloneKey(m.state.Keys.Manifest(upTo+1)), state.CloneKey(record.AppendU64(m.state.Keys.Table(record.TableSpill), from+1)))
-		},
-		func() error { return s.emitSpill(from+1, upTo) },
-		func() error {
-			return s.emitStored(state.CloneKey(record.AppendU64(m.state.Keys.Table(record.TableSpill), upTo+1)), upper)
-		},
-	} {
-		if err := step(); err != nil || s.stopped {
-			return err
-		}
+	if m.state.Spilled < m.state.Applied {
+		unspilled = append(unspilled, storage.DetachedRange{First: m.state.Spilled + 1, Last: m.state.Applied})
 	}
-	return nil
+	if len(unspilled) == 0 {
+		s.emitStored(lower, upper)
+		return s.err
+	}
+	keys := record.Keys{Partition: w.Partition}
+	table := func(t byte) []byte { return state.CloneKey(keys.Table(t)) }
+	mark := state.CloneKey(keys.Meta(record.MetaSpilled))
+	s.emitStored(lower, mark)
+	s.emit(mark, binary.BigEndian.AppendUint64(nil, m.state.Applied))
+	s.emitStored(append(state.CloneKey(mark), 0), table(record.TableManifest))
+	next := table(record.TableManifest + 1)
+	for _, x := range unspilled {
+		s.emitStored(next, record.AppendU64(table(record.TableSpill), x.First))
+		s.emitSpill(x.First, x.Last)
+		next = record.AppendU64(table(record.TableSpill), x.Last+1)
+	}
+	s.emitStored(next, table(record.TableDetached))
+	s.emitStored(table(record.TableDetachedRange+1), upper)
+	return s.err
 }
 
+// spilledViewScan is one call of Scan. Its methods do nothing after an error, or after the visitor has ended the scan.
 type spilledViewScan struct {
 	w            *SpilledView
 	m            *Machine
 	lower, upper []byte
 	visit        func(key, value []byte) bool
 	stopped      bool
+	err          error
 }
 
 // emit visits one record if it is in the requested range.
 func (s *spilledViewScan) emit(key, value []byte) {
-	if bytes.Compare(key, s.lower) >= 0 && (s.upper == nil || bytes.Compare(key, s.upper) < 0) {
+	if !s.stopped && bytes.Compare(key, s.lower) >= 0 && (s.upper == nil || bytes.Compare(key, s.upper) < 0) {
 		s.stopped = !s.visit(key, value)
 	}
 }
 
 // emitStored visits the stored records in [from, to) that are in the requested range.
-func (s *spilledViewScan) emitStored(from, to []byte) error {
+func (s *spilledViewScan) emitStored(from, to []byte) {
 	if bytes.Compare(from, s.lower) < 0 {
 		from = s.lower
 	}
 	if s.upper != nil && (to == nil || bytes.Compare(to, s.upper) > 0) {
 		to = s.upper
 	}
-	if to != nil && bytes.Compare(from, to) >= 0 {
-		return nil
+	if s.stopped || to != nil && bytes.Compare(from, to) >= 0 {
+		return
 	}
-	return s.w.State.Scan(from, to, func(key, value []byte) bool {
+	s.err = s.w.State.Scan(from, to, func(key, value []byte) bool {
 		s.stopped = !s.visit(key, value)
 		return !s.stopped
 	})
+	s.stopped = s.stopped || s.err != nil
 }
 
 // emitSpill visits the spill records that Spill would write for the entries first to last.
-func (s *spilledViewScan) emitSpill(first, last uint64) error {
+func (s *spilledViewScan) emitSpill(first, last uint64) {
 	var eff Effects
 	var records []state.WriteOp
 	for index := first; index <= last && !s.stopped; index++ {
 		eff.Reset()
-		if err := s.m.Spill(index, func() ([]byte, error) { return s.w.Read(index) }, &eff); err != nil {
-			return err
+		s.m.writeTo(&eff)
+		if s.err = s.m.copyPayloads(index, false, func() ([]byte, error) { return s.w.Read(index) }); s.err != nil {
+			s.stopped = true
 		}
 		records = records[:0]
 		for _, x := range eff.overlay.Ops {
@@ -102,10 +109,7 @@ func (s *spilledViewScan) emitSpill(first, last uint64) error {
 		}
 		slices.SortFunc(records, func(a, b state.WriteOp) int { return bytes.Compare(a.Key, b.Key) })
 		for i := range records {
-			if s.emit(records[i].Key, records[i].Value); s.stopped {
-				break
-			}
+			s.emit(records[i].Key, records[i].Value)
 		}
 	}
-	return nil
 }

@@ -19,10 +19,11 @@ type testReplica struct {
 
 	lesson  *FilterLoader
 	planned map[uint64][]byte // see planEntries
+	inFiles map[uint64]bool   // the entries that are detached
 }
 
 func newReplica(t testing.TB, opt Options) *testReplica {
-	r := &testReplica{t: t, state: newMemState(), opt: opt}
+	r := &testReplica{t: t, state: newMemState(), opt: opt, inFiles: map[uint64]bool{}}
 	r.restart()
 	return r
 }
@@ -134,10 +135,10 @@ func (c *testCluster) do(build func(*EntryBuilder)) *Results {
 
 func (c *testCluster) first() *Machine { return c.replicas[0].m }
 
-// payload resolves a reference as a node does: the log above the spill, else the spill.
+// payload resolves a reference as a node does: in the log or its detached entries, else in the spill.
 func (c *testCluster) payload(r *testReplica, ref Ref) string {
 	c.t.Helper()
-	if ref.Index > r.m.Spilled() {
+	if r.inFiles[ref.Index] || ref.Index > r.m.Spilled() {
 		return c.unpacked(ref, c.log[ref.Index-1][ref.Offset:ref.Offset+ref.Length])
 	}
 	b, ok, err := r.m.ReadSpill(ref)

@@ -49,6 +49,8 @@ const (
 	TableOutput           = 0x2a
 	TableOutputPage       = 0x2b
 	TableExpiry           = 0x2c // the times of the expiry checks for live outputs and unordered repositories
+	TableDetached         = 0x2d // this table and the next are local to the replica, like the spill
+	TableDetachedRange    = 0x2e
 	TableCount            = 0x30 // above every table
 )
 

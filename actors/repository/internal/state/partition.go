@@ -8,6 +8,7 @@ package state
 import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/storage"
 )
 
 // Partition is one partition's state with its caches. Everything that it caches can be read again from the
@@ -47,6 +48,8 @@ type Partition struct {
 	Forgotten         uint64 // the number of unordered repositories deleted since the Machine was loaded
 	ForgottenSeq      uint64 // an upper bound on the sequences of deleted unordered repositories
 	SpillSurvey       SpillSurvey
+	LastDetached      storage.DetachedRange // the range that the next detached entry may extend, or zero
+	Released          ReleasedEntries
 	laggards          laggardHints
 	Suspects          map[record.GroupID][]Suspect
 	Repos             *repoCache

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
@@ -180,4 +181,13 @@ func (s *SpillSurvey) IsSettled(index uint64) bool {
 		s.Settled = s.Settled[1:]
 	}
 	return len(s.Settled) > 0 && s.Settled[0] == index
+}
+
+// ReleasedEntries is a range of indexes that includes the spilled and detached entries of which payloads have stopped being
+// needed. It tells the raft engine which files to examine. The zero value is empty.
+type ReleasedEntries struct{ First, Last uint64 }
+
+// Add extends the range so that it includes index.
+func (r *ReleasedEntries) Add(index uint64) {
+	r.First, r.Last = min(cmp.Or(r.First, index), index), max(r.Last, index)
 }

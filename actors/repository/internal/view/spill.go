@@ -9,9 +9,16 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// Spilled returns the index of the last spilled entry. The log may be truncated through it once the
+// Spilled returns the index of the last spilled or detached entry. The log may be truncated through it once the
 // spill's writes are durable.
 func (m *View) Spilled() uint64 { return m.state.Spilled }
+
+// TakeReleased returns the range of state.ReleasedEntries, and empties it.
+func (m *View) TakeReleased() (first, last uint64) {
+	x := m.state.Released
+	m.state.Released = state.ReleasedEntries{}
+	return x.First, x.Last
+}
 
 // ReadSpill returns a copy of the payload that ref refers to, if this replica has spilled it.
 func (m *View) ReadSpill(ref record.Ref) ([]byte, bool, error) {
@@ -19,23 +26,15 @@ func (m *View) ReadSpill(ref record.Ref) ([]byte, bool, error) {
 	if err != nil {
 		return nil, false, err
 	}
-	if spilled == nil { // the payload outlived its run
-		return m.spilledBytes(ref, record.SpillSingle, ref.Offset)
-	}
 	if data, ok := record.PayloadIn(spilled, ref); ok {
 		return bytes.Clone(data), true, nil
 	}
-	// The packet left the run before the run was spilled, so it has its own record.
-	data, ok, err := m.spilledBytes(ref, record.SpillSingle, ref.Offset)
-	if _, blanked := record.BytesIn(spilled, ref); err == nil && !ok && !blanked {
-		err = refOutsideError(m.state.Keys.Spill(ref.Index, ref.Base, record.SpillRun))
+	_, beginsInside := record.BytesIn(spilled, record.Ref{Offset: ref.Offset, Length: 1})
+	if _, endsInside := record.BytesIn(spilled, ref); beginsInside && !endsInside {
+		return nil, false, refOutsideError(m.state.Keys.Spill(ref.Index, ref.Base, record.SpillRun))
 	}
-	return data, ok, err
-}
-
-// spilledBytes returns a copy of one payload from a spill record.
-func (m *View) spilledBytes(ref record.Ref, kind byte, base uint32) ([]byte, bool, error) {
-	key := m.state.Keys.Spill(ref.Index, base, kind)
+	// The payload has outlived its run, or had left the run before the spill. It has its own record, unless it is settled.
+	key := m.state.Keys.Spill(ref.Index, ref.Offset, record.SpillSingle)
 	v, ok, err := m.state.Get(key)
 	if err != nil || !ok {
 		return nil, false, err
@@ -64,6 +63,11 @@ const (
 //
 // A later Spill of these entries uses no byte outside the ranges.
 func (m *View) PlanSpill(upTo uint64, budget int, need func(index uint64, from, to int)) (reached uint64, err error) {
+	return m.PlanSpillAfter(m.state.Spilled, upTo, budget, need)
+}
+
+// PlanSpillAfter is like PlanSpill, but begins after the given entry. So it can examine detached entries.
+func (m *View) PlanSpillAfter(after, upTo uint64, budget int, need func(index uint64, from, to int)) (reached uint64, err error) {
 	ranges := 0
 	search := state.SpillSearch{State: m.state, Found: func(x state.SpillRange) error {
 		to := max(x.From, x.To)
@@ -71,8 +75,8 @@ func (m *View) PlanSpill(upTo uint64, budget int, need func(index uint64, from, 
 		need(x.Index, int(x.From), int(to))
 		return nil
 	}}
-	end := min(upTo, m.state.Spilled+planMaxEntries)
-	for reached = m.state.Spilled; reached < end && budget > 0 && ranges < planMaxRanges && search.Runs < state.SurveyMaxRuns; reached++ {
+	end := min(upTo, after+planMaxEntries)
+	for reached = after; reached < end && budget > 0 && ranges < planMaxRanges && search.Runs < state.SurveyMaxRuns; reached++ {
 		search.Index = reached + 1
 		_, settled := slices.BinarySearch(m.state.SpillSurvey.Settled, search.Index)
 		if err := search.FindAll(settled); err != nil {
