@@ -49,6 +49,7 @@ func (e *Engine) addGroup(g storage.RaftGroupID, id storage.ReplicaID, sm StateM
 	gr.post(func(in *groupInput) { in.campaign = gr.status.Load().SoleVoter })
 	e.truncator.timed.arm()
 	e.scrubber.wake()
+	e.collector.wake()
 	if gr.sizes.retained() > e.cfg.GroupLogBytes {
 		e.truncator.wake()
 	}
@@ -69,6 +70,9 @@ func (e *Engine) prepare(g storage.RaftGroupID, id storage.ReplicaID, sm StateMa
 	}
 	if err := e.checkFreshReplica(gr, start.Fresh && join); err != nil {
 		return gr, err
+	}
+	if err := gr.checkDetached(); err != nil {
+		return gr, quarantineIfCorrupt(err)
 	}
 	gr.applied.Store(start.Applied)
 	gr.conf = start.Conf

@@ -232,7 +232,8 @@ func (a *applier) completeViews(g *raftGroup) {
 // openView runs in the apply loop, between entries.
 func (a *applier) openView(g *raftGroup) *StateView {
 	lower, upper := g.sm.KeyRange()
-	return &StateView{State: a.engine.cfg.State.SnapshotRange(lower, upper), Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf}
+	state := a.engine.cfg.State.SnapshotRange(lower, upper)
+	return &StateView{State: state, Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf, group: g, unpin: a.engine.collector.pin(g, state)}
 }
 
 // openSnapshotView opens a view of the current state and pins the log. It runs in the apply loop,

@@ -91,8 +91,8 @@ type Config struct {
 	// entries that are too old for its normal cache of CacheBytes; see cachesizer.go. It may be 0.
 	ExtraCacheBytes int64
 	// GroupLogBytes is the size, in payload bytes, at which a group's log is truncated to about
-	// half. TotalLogBytes is the same limit for all groups together. Payloads that are still needed
-	// are then spilled, which writes them a second time. The spill starts in the background at three
+	// half. TotalLogBytes is the same limit for all groups together. Entries that are still needed
+	// are then detached, or else spilled, which writes them a second time. That starts in the background at three
 	// quarters of a limit; see logfill.go.
 	GroupLogBytes, TotalLogBytes int64
 	// MaxLogBytes raises TotalLogBytes on a disk with enough space: the logs may then grow to a
@@ -100,6 +100,9 @@ type Config struct {
 	// of that. An unsettled payload takes the same space in the log as in the spill, and leaving it
 	// in the log saves a write.
 	MaxLogBytes int64
+	// MayDetach reports whether unsettled entries may be detached instead of spilled; see Detacher. Older programs refuse
+	// the log afterwards. It must be fast. nil means never.
+	MayDetach func() bool
 	// FreeBytes returns the bytes that may still be written, and whether that is known. One round
 	// of truncation spills at most half of them. It must be fast. nil means unknown.
 	FreeBytes func() (bytes int64, known bool)

@@ -49,6 +49,9 @@
 // If the log grows slowly, a timer starts the truncation (timedcheck.go). A spill reads the log in parallel with the
 // applier (spillreader.go). New entries have priority over a spill until the log nears its limit (logfill.go).
 //
+// A backlog is not spilled but detached (detach.go): its entries stay in the log's files, and the state records their
+// places. The collector (collector.go) releases such a file once its entries are settled or spilled.
+//
 // The log cleaner (logcleaner.go) frees the disk space of truncated entries. It runs in parallel with the log writer,
 // at a limited rate.
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,6 +31,7 @@ type Engine struct {
 	applier          *applier
 	truncator        *truncator
 	scrubber         *scrubber
+	collector        *collector
 	spillReader      *spillReader
 	cacheSizer       *cacheSizer
 	snapshotSender   *snapshotSender
@@ -98,7 +100,7 @@ func Open(cfg Config) (*Engine, error) {
 	e.writer, e.applier, e.truncator = newLogWriter(e), newApplier(e), newTruncator(e)
 	e.snapshotSender, e.ticker = newSnapshotSender(e), newTicker(e)
 	e.urgentFetcher, e.pacedFetcher, e.farFetcher = newFetcher(e), newFetcher(e), newFetcher(e)
-	e.spillReader, e.scrubber = newSpillReader(e), newScrubber(e)
+	e.spillReader, e.scrubber, e.collector = newSpillReader(e), newScrubber(e), newCollector(e)
 	e.cacheSizer = &cacheSizer{engine: e, wakeup: make(chan struct{}, 1)}
 	for range cfg.Drivers {
 		e.drivers = append(e.drivers, newRaftDriver(e))
@@ -116,7 +118,7 @@ func (e *Engine) Start() {
 	e.started = true
 	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
 	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop, e.farFetcher.loop, e.snapshotSender.delegateLoop)
-	loops = append(loops, e.spillReader.loop, e.scrubber.loop, e.cacheSizer.loop)
+	loops = append(loops, e.spillReader.loop, e.scrubber.loop, e.collector.loop, e.cacheSizer.loop)
 	for _, w := range e.drivers {
 		loops = append(loops, w.loop)
 	}
@@ -227,7 +229,7 @@ func (e *Engine) ShrinkCaches() {
 }
 
 // ReadAt appends n bytes of an applied entry's data, starting at off, to dst. It may read the disk.
-// It returns storage.ErrCompacted if the entry was truncated; payloads that are still needed are
+// It returns storage.ErrCompacted if the entry was truncated and is not detached; payloads that are still needed are
 // then in the spill. It returns storage.ErrUnavailable if the entry is not applied, and
 // storage.ErrRange if the range is outside the entry.
 func (e *Engine) ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []byte) ([]byte, error) {
@@ -251,7 +253,7 @@ func (e *Engine) ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []b
 
 func (e *Engine) readUncached(g *raftGroup, index uint64, off, n int, dst []byte) ([]byte, error) {
 	e.cfg.Log.ReadAhead(g.id, index, off, n)
-	dst, err := e.cfg.Log.ReadAt(g.id, index, off, n, dst)
+	dst, err := g.readStored(index, off, n, dst)
 	if err == nil {
 		e.cacheSizer.observeRead(g, index, n)
 		e.metrics.uncachedBytes.Add(float64(n))
@@ -369,4 +371,12 @@ func (e *Engine) freeBytes() (bytes int64, known bool) {
 		return 0, false
 	}
 	return e.cfg.FreeBytes()
+}
+
+// spareBytes returns how many bytes a spill may write in order to free other space.
+func (e *Engine) spareBytes() int64 {
+	if e.cfg.SpareBytes == nil {
+		return math.MaxInt64
+	}
+	return e.cfg.SpareBytes()
 }

@@ -62,6 +62,7 @@ type raftGroup struct {
 	truncateTo      atomic.Uint64 // the log is, or is about to be, truncated up to this index
 	scrubTo         atomic.Uint64 // a scrub needs the log truncated up to this index, whatever other replicas need
 	spilledTo       atomic.Uint64 // how far the spills since the start have come
+	hasDetached     atomic.Bool   // the state may have detached entries; implies that sm is a Detacher
 	status          atomic.Pointer[publishedStatus]
 	failure         atomic.Pointer[replicaFailure]
 
@@ -195,22 +196,33 @@ func (g *raftGroup) appliedEntries() uint64 {
 	return max(applied+1, first) - first
 }
 
-// readEntry returns the data of an applied entry, from the cache or the log. If the entry is
-// damaged and no other voter has a copy, it returns the readable parts. That is safe because each
-// payload's checksum is verified when the payload is read.
-func (g *raftGroup) readEntry(index uint64) ([]byte, error) {
+// readEntry returns the data of an applied entry that is in the cache, in the log, or detached in the state r.
+// If r is nil, the current state is used. If the entry is damaged and no other voter has a copy, readEntry
+// returns the readable parts. That is safe because each payload's checksum is verified when the payload is read.
+func (g *raftGroup) readEntry(r storage.Reader, index uint64) ([]byte, error) {
 	if data, ok := g.cache.Data(index); ok {
 		return data, nil
 	}
 	ents, err := g.engine.cfg.Log.Entries(g.id, index, index+1, 0)
-	if errors.Is(err, storage.ErrCorrupt) && g.status.Load().SoleVoter {
-		g.engine.cfg.Logger.Error("entry damaged: keeping its readable parts", "group", g.id, "index", index, "err", err)
+	if errors.Is(err, storage.ErrCompacted) && g.hasDetached.Load() {
+		return g.readDetachedEntry(r, index)
+	}
+	if g.maySalvage(index, err) {
 		return g.engine.cfg.Log.Salvage(g.id, index)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read entry %d of group %d: %w", index, g.id, err)
 	}
 	return ents[0].Data, nil
+}
+
+// maySalvage reports whether err means that an entry is damaged and that no other voter has a copy. It logs that case.
+func (g *raftGroup) maySalvage(index uint64, err error) bool {
+	if !errors.Is(err, storage.ErrCorrupt) || !g.status.Load().SoleVoter {
+		return false
+	}
+	g.engine.cfg.Logger.Error("entry damaged: keeping its readable parts", "group", g.id, "index", index, "err", err)
+	return true
 }
 
 // errInstalling rejects spills and views while a snapshot replaces the state.

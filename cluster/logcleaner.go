@@ -27,6 +27,7 @@ func (c logCleaner) loop() {
 		if !cadence.Sleep(ctx, cleanupDelay) || log.CleanUp(c) != nil { // the log reports its own failures as fatal
 			return
 		}
+		c.engine.collector.wake() // the round may have retired a segment
 	}
 }
 

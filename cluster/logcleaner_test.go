@@ -28,6 +28,7 @@ func TestLogCleanerFreesAnIdleLog(t *testing.T) {
 			e.cfg.Log, e.cfg.FreeBytes = log, func() (int64, bool) { return free, true }
 			start := time.Now()
 			e.background = newBackgroundPacer(e.ctx, func() time.Duration { return time.Since(start) })
+			e.collector = newCollector(e)
 			go logCleaner{e}.loop()
 			defer e.cancel()
 			for index := uint64(1); index <= entries; index++ {

@@ -9,9 +9,11 @@ import (
 // stages:
 //
 //	up to earlySpillFill   unsettled entries stay in the log
-//	up to pressureFill     the oldest entries are spilled in the background; new packets go first
+//	up to pressureFill     the oldest entries are detached, or else spilled in the background
 //	up to 1                the spill runs at full speed, and publishing slows down in proportion
 //	above 1                oversizeTruncations cuts the logs in larger steps
+//
+// Detaching copies nothing, so the last two stages are normally reached only while Config.MayDetach forbids it.
 const (
 	earlySpillFill = 0.75
 	pressureFill   = 0.875

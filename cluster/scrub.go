@@ -21,7 +21,7 @@ import (
 //  1. Rewrite each group's range of the state. This comes first, so that it does not rewrite the
 //     payloads that the next step spills, which hold nothing erased.
 //  2. Spill and truncate each group's log through its erase, in the truncator's usual order.
-//  3. Move all live entries of all groups to new segment files, and remove the old ones.
+//  3. Move all live entries of all groups to new segment files, spill all detached entries, and remove the old files.
 //  4. Wait until the replaced tables are deleted, and until no snapshot is staged.
 //  5. Sync a record of each group's index (scrubrecord.go).
 //
@@ -53,6 +53,8 @@ const (
 	maxScrubRetryDelay = time.Minute
 	// scrubPollInterval is the time between two checks whether a log is truncated.
 	scrubPollInterval = 50 * time.Millisecond
+	// collectPollInterval is the time between two checks whether the collector has freed all old files.
+	collectPollInterval = 250 * time.Millisecond
 	// scrubGraceTimeouts is for how many election timeouts a leader keeps the log for a replica that
 	// lacks the erase. A replica that is only a little behind then needs no snapshot.
 	scrubGraceTimeouts = 2
@@ -116,7 +118,7 @@ func (s *scrubber) runPass(ctx context.Context) error {
 		return err
 	}
 	s.report("rewriting the log")
-	if err := e.cfg.Log.Scrub(ctx, logCleaner{e}); err != nil {
+	if err := s.scrubLog(ctx); err != nil {
 		return err
 	}
 	for _, t := range targets {
@@ -241,6 +243,24 @@ func (t *truncator) scrubTruncations() (truncations []truncation, budget *int64)
 	}
 	_, _, maxSpill := t.limits(0)
 	return truncations, new(min(maxSpill, scrubSpillBytes))
+}
+
+// scrubLog replaces all files of the log. The collector empties the files that hold detached entries.
+func (s *scrubber) scrubLog(ctx context.Context) error {
+	e := s.engine
+	err := e.cfg.Log.Scrub(ctx, logCleaner{e})
+	for ; errors.Is(err, raftlog.ErrDetachedLeft); err = e.cfg.Log.FinishScrub() {
+		activity := "copying the waiting packets out of old files, or waiting for a backup or a snapshot that reads these files"
+		if obstacle := e.collector.obstacle.Load(); obstacle != nil {
+			activity = "waiting to free old files of the log: " + *obstacle
+		}
+		s.report(activity)
+		e.collector.hurry()
+		if !cadence.Sleep(ctx, collectPollInterval) {
+			return ErrStopped
+		}
+	}
+	return err
 }
 
 // finish waits for the last files that may hold a target's erased content, and syncs its record.

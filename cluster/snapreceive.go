@@ -157,7 +157,11 @@ func (e *Engine) checkSpace() error {
 	if e.cfg.CheckSpace == nil {
 		return nil
 	}
-	return e.cfg.CheckSpace(spaceCheckBytes)
+	err := e.cfg.CheckSpace(spaceCheckBytes)
+	if err != nil {
+		e.collector.roomWanted.Store(true)
+	}
+	return err
 }
 
 func (e *Engine) dropStaged(gr *raftGroup) error { return e.cfg.State.DropStage(gr.id) }

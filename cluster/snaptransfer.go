@@ -171,7 +171,7 @@ func (t *snapshotTransfer) readEntry(index uint64) ([]byte, error) {
 	if err := t.beforeStep(); err != nil {
 		return nil, err
 	}
-	data, err := t.req.group.readEntry(index)
+	data, err := t.req.group.readEntry(t.view.State, index)
 	t.read += int64(len(data))
 	return data, err
 }

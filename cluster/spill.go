@@ -15,6 +15,8 @@ import (
 type spillRequest struct {
 	group *raftGroup
 	upTo  uint64
+	// detached, if set, is the range of detached entries to spill. Otherwise the entries are those in the log.
+	detached *detachedSpill
 	// cheapUpTo, if not 0, makes this a cheap spill. It covers only entries that are almost
 	// entirely settled, and at most up to cheapUpTo; upTo tracks how far that is. A cheap spill has
 	// low priority.
@@ -37,6 +39,18 @@ type spillRequest struct {
 	surveying bool        // a cheap spill may extend beyond upTo
 	slice     *spillSlice // planned and not yet copied, or nil
 	scratch   []byte      // for spillSlice.entryData
+}
+
+// spillSource has the entries that a request spills. It may also implement slicePlanner.
+type spillSource interface {
+	Spill(upTo uint64, budget int, read func(index uint64) ([]byte, error)) (reached uint64, copied int, err error)
+}
+
+func (s *spillRequest) source() spillSource {
+	if s.detached != nil {
+		return s.detached
+	}
+	return s.group.sm
 }
 
 // isPaced reports whether the next slice waits for Engine.background. The later rounds of a spill
@@ -72,7 +86,7 @@ func (s *spillRequest) readEntry(index uint64) (data []byte, err error) {
 		return nil, storage.ErrNoRoom
 	}
 	if data = s.slice.entryData(index, &s.scratch); data == nil {
-		data, err = s.group.readEntry(index)
+		data, err = s.group.readEntry(nil, index)
 	}
 	if s.bytesLeft != nil && int64(len(data))-spillOvershootBytes > *s.bytesLeft {
 		return nil, storage.ErrNoRoom
@@ -208,7 +222,7 @@ func (s *spillRequest) prepareSlice(budget int) (err error) {
 	}
 	// SpillableIndex examines only some entries per call, so it is called while it advances.
 	s.surveying = s.upTo < s.cheapUpTo && s.upTo != before
-	if p, ok := s.group.sm.(SpillPlanner); ok && s.rounds <= maxReadAheadRounds {
+	if p, ok := s.source().(slicePlanner); ok && s.rounds <= maxReadAheadRounds {
 		s.slice, err = planSlice(p, s.upTo, budget)
 	}
 	return err
@@ -220,7 +234,7 @@ func (a *applier) copySlice(s *spillRequest, budget int) (done bool, err error) 
 	if s.slice != nil {
 		upTo = min(upTo, s.slice.upTo)
 	}
-	reached, copied, err := g.sm.Spill(upTo, budget, s.readEntry)
+	reached, copied, err := s.source().Spill(upTo, budget, s.readEntry)
 	if s.bytesLeft != nil {
 		*s.bytesLeft -= int64(copied)
 	}

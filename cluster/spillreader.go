@@ -52,8 +52,13 @@ func newSpillReader(e *Engine) *spillReader {
 	return &spillReader{engine: e, requests: newWorkQueue[*spillRequest](), loaded: make(chan struct{}, maxLoadedSlices)}
 }
 
+// slicePlanner is the part of SpillPlanner that planSlice needs.
+type slicePlanner interface {
+	PlanSpill(upTo uint64, budget int, need func(index uint64, from, to int)) (reached uint64, err error)
+}
+
 // planSlice runs in the apply loop.
-func planSlice(p SpillPlanner, upTo uint64, budget int) (s *spillSlice, err error) {
+func planSlice(p slicePlanner, upTo uint64, budget int) (s *spillSlice, err error) {
 	s = &spillSlice{}
 	s.upTo, err = p.PlanSpill(upTo, budget, func(index uint64, from, to int) {
 		if n := len(s.entries); n == 0 || s.entries[n-1].index != index {
@@ -122,7 +127,7 @@ func (r *spillReader) read(g *raftGroup, e *spillEntry) {
 	if e.whole = e.bytes > e.end/2; e.whole {
 		if data, ok := g.cache.Data(e.index); ok {
 			e.data = data
-		} else if data, err := r.engine.cfg.Log.ReadAt(g.id, e.index, 0, e.end, nil); err == nil {
+		} else if data, err := g.readStored(e.index, 0, e.end, nil); err == nil {
 			e.data = data
 		}
 		return
@@ -130,7 +135,7 @@ func (r *spillReader) read(g *raftGroup, e *spillEntry) {
 	data := make([]byte, 0, e.bytes)
 	for _, x := range e.spans {
 		var err error
-		if data, err = r.engine.cfg.Log.ReadAt(g.id, e.index, x.from, x.to-x.from, data); err != nil {
+		if data, err = g.readStored(e.index, x.from, x.to-x.from, data); err != nil {
 			return
 		}
 	}

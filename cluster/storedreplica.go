@@ -159,9 +159,34 @@ func (c StoredReplica) Replay(log *raftlog.Log, sm StateMachine) error {
 			return fmt.Errorf("replay group %d: spill: %w", c.Group, quarantineIfCorrupt(err))
 		}
 		if reached >= c.Last.Index {
-			return nil
+			return c.spillDetached(log, sm)
 		}
 	}
+}
+
+// spillDetached spills all detached entries of sm, whose files are in the given log.
+func (c StoredReplica) spillDetached(log *raftlog.Log, machine StateMachine) error {
+	sm, ok := machine.(Detacher)
+	if !ok {
+		return nil
+	}
+	read := func(index uint64) ([]byte, error) {
+		place, err := placeOf(sm, nil, index)
+		if err != nil {
+			return nil, err
+		}
+		return log.ReadDetached(c.Group, index, place, 0, int(place.Size), nil)
+	}
+	ranges, err := sm.DetachedRanges(nil)
+	for _, x := range ranges {
+		for s := (detachedSpill{sm, x.First}); s.next <= x.Last && err == nil; {
+			_, _, err = s.Spill(x.Last, replaySpillBytes, read)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("replay group %d: spill: %w", c.Group, quarantineIfCorrupt(err))
+	}
+	return nil
 }
 
 func (c StoredReplica) replayOne(e storage.Entry, sm StateMachine) error {

@@ -25,10 +25,10 @@ type timedCheck struct {
 	armed     atomic.Bool // the timer runs, or the check is due
 	due       atomic.Bool
 
-	// Only the truncator's loop uses the following fields.
-	previous logCensus
 	// draining is set while the backlog shrinks by more bytes than are written.
-	draining bool
+	draining atomic.Bool
+
+	previous logCensus // used by the truncator's loop only
 }
 
 // logCensus describes the logs of all running replicas at one check.
@@ -70,7 +70,7 @@ func (c *timedCheck) run() (truncations []truncation, budget *int64) {
 	t, cfg := c.truncator, &c.truncator.engine.cfg
 	before, now := c.previous, c.takeCensus()
 	c.previous = now
-	c.draining = before.backlog-now.backlog > max(now.written-before.written, cfg.SettledLogBytes/minDrainDivisor)
+	c.draining.Store(before.backlog-now.backlog > max(now.written-before.written, cfg.SettledLogBytes/minDrainDivisor))
 	if now.held {
 		t.retryTruncations()
 	}
@@ -78,7 +78,8 @@ func (c *timedCheck) run() (truncations []truncation, budget *int64) {
 		c.arm()
 	}
 	quiet := now.written-before.written <= cfg.SettledLogBytes/quietGrowthDivisor
-	t.engine.scrubber.wake() // an entry may have erased content
+	t.engine.scrubber.wake()  // an entry may have erased content
+	t.engine.collector.wake() // a commit may have retired a segment
 	if cfg.OnTimedCheck != nil {
 		cfg.OnTimedCheck(quiet)
 	}
@@ -132,7 +133,7 @@ func (n *logCensus) differsFrom(before *logCensus) bool {
 func (c *timedCheck) plan(before, now *logCensus) (truncations []truncation, budget *int64) {
 	t := c.truncator
 	budget = t.cheapSpillBudget(false)
-	steady := !c.draining && now.live >= before.live-before.live/8
+	steady := !c.draining.Load() && now.live >= before.live-before.live/8
 	if steady {
 		*budget = min(*t.cheapSpillBudget(true), max(*budget, now.retained/4))
 	}

@@ -20,7 +20,8 @@ import (
 //
 // There are two kinds of rounds. Settled entries are truncated early, while most of their records
 // are still in the memtable; if workers keep up, no payload is written twice. Unsettled entries
-// stay in the log until it nears its limit (logfill.go), because spilling them is a second write.
+// stay in the log until it nears its limit (logfill.go), and are then detached (detach.go), because
+// spilling them is a second write.
 // Rounds are triggered by the logs' growth, and by time (timedcheck.go).
 type truncator struct {
 	engine           *Engine
@@ -55,6 +56,7 @@ func (t *truncator) loop() {
 		if t.diskFull.Load() { // also frees the space that the previous round truncated
 			t.retryTruncations()
 			_ = t.engine.cfg.Log.ReclaimSpace() // the log reports its own failures as fatal
+			t.engine.collector.hurry()
 		}
 		for t.runRound() {
 			// The logs may have grown enough for another round.
@@ -364,20 +366,17 @@ func (t *truncator) oversizeTruncations() []truncation {
 // full, the budget is also small compared with the truncated bytes. While a backlog shrinks, the budget is 0, because
 // the oldest packets will soon be settled, and copying them delays receipts.
 func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
-	if t.timed.draining && !diskFull {
+	if t.timed.draining.Load() && !diskFull {
 		return new(int64)
 	}
-	limit := int64(math.MaxInt64)
-	if spare := t.engine.cfg.SpareBytes; spare != nil {
-		limit = spare()
-	}
+	limit := t.engine.spareBytes()
 	if !diskFull {
 		limit = min(limit, t.engine.cfg.SettledLogBytes/4)
 	}
 	return &limit
 }
 
-// spill has the apply loop spill the entries to be truncated. It returns the truncations whose
+// spill has the apply loop spill the entries to be truncated, after it has detached the unsettled ones. It returns the truncations whose
 // spill succeeded, or nil if the engine stops.
 func (t *truncator) spill(truncations []truncation, limit *int64, diskFull bool) []truncation {
 	done := make(chan spillResult, len(truncations))
@@ -386,6 +385,8 @@ func (t *truncator) spill(truncations []truncation, limit *int64, diskFull bool)
 		if c.settledOnly {
 			req.upTo, req.cheapUpTo, req.canWait, req.bytesLeft = 0, c.upTo, c.canWait, limit
 			req.skipSurvey = c.skipSurvey
+		} else {
+			c.group.detach(c.upTo)
 		}
 		t.engine.applier.requestSpill(req)
 	}

@@ -19,12 +19,22 @@ type StateView struct {
 	Lower, Upper []byte
 	At           storage.LogPosition
 	Conf         replica.Conf
+
+	group *raftGroup
+	unpin func() // lets the collector free the files of the view's detached entries
+}
+
+// Records returns the records of a view from Engine.SpilledView, with the payloads of detached entries as if they were
+// spilled. They depend on no file of this node, so another node can restore them.
+func (p *StateView) Records() storage.Reader {
+	return p.group.sm.SpilledView(p.State, func(index uint64) ([]byte, error) { return p.group.readEntry(p.State, index) })
 }
 
 // Close releases the view. It does nothing if the view is nil.
 func (p *StateView) Close() {
 	if p != nil && p.State != nil {
 		_ = p.State.Close() // read-only, so an error loses no data
+		p.unpin()
 	}
 }
 
@@ -116,8 +126,8 @@ func (s *PendingView) complete(p *StateView, err error) {
 	close(s.ready)
 }
 
-// SpilledView spills all payloads of group g that are still needed and returns a view of the
-// current state, which therefore does not depend on the log. It blocks until the spill has ended,
+// SpilledView detaches or spills all entries of group g and returns a view of the current state,
+// which therefore does not keep the log from being truncated. It blocks until the spill has ended,
 // even if ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of
 // the free disk space.
 func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*StateView, error) {
@@ -128,6 +138,7 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 	if err := e.await(e.applier.call); err != nil { // make sure that the apply loop runs
 		return nil, fmt.Errorf("view state of group %d: %w", g, err)
 	}
+	gr.detach(gr.applied.Load())
 	got := make(chan viewResult, 1)
 	req := &spillRequest{group: gr, view: got, givesWay: true}
 	if left, known := e.freeBytes(); known {
@@ -159,7 +170,7 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 }
 
 // viewResult is the apply loop's answer to a request for a view of a group's state. Either the
-// state's payloads are all spilled, or the log is pinned and StateMachine.SpilledView reads them
+// state's entries are all spilled or detached, or the log is pinned and StateMachine.SpilledView reads them
 // there.
 type viewResult struct {
 	view *StateView

@@ -14,6 +14,8 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/storage"
 )
 
 // ledger records the receipts and settlements that clients have seen acknowledged.
@@ -222,25 +224,26 @@ func runWorker(s *nodeStack, l *ledger, repos []string, rng *rand.Rand, stop <-c
 }
 
 // TestPowerLoss simulates power losses at many syncs of one run, each with a different share of the
-// unsynced data surviving. It then restarts from these disks.
+// unsynced data surviving. It then restarts from these disks. The backlog is detached in half of the runs, and
+// spilled in the others.
 func TestPowerLoss(t *testing.T) {
-	seeds, packets := 3, 1500
+	seeds, packets := 4, 1500
 	if testing.Short() {
-		seeds, packets = 1, 400
+		seeds, packets = 2, 400
 	}
 	for seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { powerLoss(t, uint64(seed), packets) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { powerLoss(t, uint64(seed), packets, seed%2 == 0) })
 	}
 }
 
-func powerLoss(t *testing.T, seed uint64, packets int) {
+func powerLoss(t *testing.T, seed uint64, packets int, detach bool) {
 	repos := []string{"acme/api", "acme/web", "other/one", "other/two", "lonely"}
 	clock := &atomic.Int64{}
 	clock.Store(1_700_000_000_000)
 	l := &ledger{settled: map[string]repository.Seq{}}
 	mem := vfs.NewCrashableMem()
 	p := &outageRecorder{mem: mem, ledger: l, rng: rand.New(rand.NewPCG(seed, 7)), meanSyncs: 40}
-	s := openStack(t, lockedFS{errorfs.Wrap(mem, p), p}, clock)
+	s := openStack(t, lockedFS{errorfs.Wrap(mem, p), p}, clock, detach)
 	for _, part := range s.relay.Partitions() {
 		s.command(part, func(b *repository.EntryBuilder) {
 			c := repository.DefaultConfig()
@@ -257,10 +260,13 @@ func powerLoss(t *testing.T, seed uint64, packets int) {
 		x := &sender{s: s, l: l, repo: repo, rng: rand.New(rand.NewPCG(seed, uint64(i))), window: make(chan struct{}, 64), sent: map[uint64]receipt{}}
 		senders.Go(func() { x.run(packets) })
 	}
-	workers.Go(func() { runWorker(s, l, repos[:3], rand.New(rand.NewPCG(seed, 99)), stop) }) // the other repositories build a backlog, which is spilled
+	workers.Go(func() { runWorker(s, l, repos[:3], rand.New(rand.NewPCG(seed, 99)), stop) }) // the other repositories build a backlog, which leaves the log
 	senders.Wait()
 	close(stop)
 	workers.Wait()
+	if raised := testkit.Must(storage.IsLogFormatRaised(mem, "log")); raised != detach {
+		t.Errorf("entries were detached: %v, want %v", raised, detach)
+	}
 	s.close()
 	t.Logf("%d syncs, %d outages, %d receipts", p.syncs, len(p.outages), len(l.acked))
 	if len(p.outages) < 3 || len(l.acked) < packets*len(repos) {
@@ -282,7 +288,7 @@ func powerLoss(t *testing.T, seed uint64, packets int) {
 // must get its original sequence, and dedup records must match the packets.
 func checkRecovery(t *testing.T, o outage, clock *atomic.Int64) {
 	t.Helper()
-	s := openStack(t, o.disk, clock)
+	s := openStack(t, o.disk, clock, true)
 	defer s.close()
 	for i := range o.known.acked {
 		checkReceipt(t, s, o.known, &o.known.acked[i])

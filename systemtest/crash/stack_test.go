@@ -34,7 +34,7 @@ type nodeStack struct {
 
 // openStack starts a nodeStack on fs. Its limits are so small that memtable flushes and log
 // truncations happen constantly.
-func openStack(t testing.TB, fs vfs.FS, clock *atomic.Int64) *nodeStack {
+func openStack(t testing.TB, fs vfs.FS, clock *atomic.Int64, detach bool) *nodeStack {
 	t.Helper()
 	s := &nodeStack{t: t}
 	fatal := func(err error) { t.Errorf("fatal: %v", err) }
@@ -53,6 +53,9 @@ func openStack(t testing.TB, fs vfs.FS, clock *atomic.Int64) *nodeStack {
 	c := cluster.DefaultConfig()
 	c.Log, c.State, c.Clock, c.Logger, c.Registerer, c.Fatal = s.log, s.state, clock.Load, logger, reg, fatal
 	c.GroupLogBytes, c.TotalLogBytes, c.SettledLogBytes, c.SpillBytes, c.CacheBytes = 64<<10, 128<<10, 16<<10, 8<<10, 32<<10
+	if c.MayDetach = func() bool { return detach }; detach { // the log must be longer than a file
+		c.GroupLogBytes, c.TotalLogBytes = 512<<10, 512<<10
+	}
 	if s.engine, err = cluster.Open(c); err != nil {
 		t.Fatal(err)
 	}

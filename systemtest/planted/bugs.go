@@ -23,6 +23,12 @@ var bugs = []bug{
 		pkg: "systemtest/crash", test: "TestPowerLoss",
 	},
 	{
+		name: "a file with waiting packets is reused", promise: "P1",
+		file: "storage/raftlog/segment_detached.go",
+		old:  "s.hasDetached = true", new: "_ = s",
+		pkg: "systemtest/crash", test: "TestPowerLoss",
+	},
+	{
 		name: "the spill leaves a packet out", promise: "P1",
 		file: "actors/repository/internal/state/spill.go",
 		old:  "x.Packets[x.IndexAbove(r.Priorities[priority].First-1):]", new: "x.Packets[min(x.IndexAbove(r.Priorities[priority].First), len(x.Packets)-1):]",

@@ -19,7 +19,7 @@ var effects = []string{
 	"output read to its end", "output of a further attempt", "output read after a reconnect",
 	"next steps published", "next steps not published",
 	"unordered", "unordered: forgotten and used again", "id by content: reused", "id by content: renewed", "copy under a known id",
-	"erased from the disks",
+	"erased from the disks", "detached from a small log",
 }
 
 // tally counts how often each effect has occurred, summed over all seeds.

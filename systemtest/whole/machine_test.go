@@ -21,12 +21,14 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/program/trial"
+	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/faultfs"
 )
 
 // machine is a host with a disk. One node at a time runs on it.
 type machine struct {
 	drainTimeout time.Duration // 0 selects the default timeout
+	logBytes     int64         // the limit on the raft logs from the next start on; 0 selects the default limit
 
 	t       *testing.T
 	net     *network
@@ -170,7 +172,15 @@ func (m *machine) open(l *nodeProcess) (*trial.Disk, error) {
 		return nil
 	}))
 	disk, err := faultfs.NewLossyFS(faultfs.LossyConfig{FS: durable, Dir: m.dir, Seed: m.rng.Uint64(), WriteThroughPercent: m.rng.IntN(101)})
-	return trial.NewDiskOnFS(disk), err
+	d := trial.NewDiskOnFS(disk)
+	d.LogBytes = m.logBytes
+	return d, err
+}
+
+// hasDetached reports whether the node has ever detached an entry from its log.
+func (m *machine) hasDetached() bool {
+	raised, err := storage.IsLogFormatRaised(m.fs, filepath.Join(m.dir, "log"))
+	return raised && err == nil
 }
 
 // kill simulates a power loss: the node is cut off from the network and its disk at the same

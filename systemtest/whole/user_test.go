@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -44,6 +45,8 @@ const (
 	callTimeout = 5 * time.Minute
 	// maxViolations is the number of broken promises that are reported.
 	maxViolations = 5
+	// smallLogBytes limits the logs of every third seed, so that waiting packets are detached from them.
+	smallLogBytes = 256 << 10
 )
 
 // runRandomUser uses a cluster under faults for the duration unrest. It then ends the faults and
@@ -62,6 +65,11 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 		u.cluster = newSecuredCluster(t, 3, rng, logger, settings, newSecrets(t))
 		u.count("secured cluster")
 		u.team = u.newJSONClient(rng).createNamespace("team", map[string]any{})
+	}
+	if seed%3 == 0 {
+		for _, m := range u.cluster.machines {
+			m.logBytes = smallLogBytes
+		}
 	}
 	for i := range 2 + rng.IntN(6) {
 		u.repos = append(u.repos, fmt.Sprintf("acme/r%d", i))
@@ -112,6 +120,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	}
 	u.ledger.checkOrders()
 	u.cluster.stop()
+	u.countIf(seed%3 == 0 && slices.ContainsFunc(u.cluster.machines, (*machine).hasDetached), "detached from a small log")
 }
 
 // startTask runs f in a goroutine, with its own random generator.

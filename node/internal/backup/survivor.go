@@ -89,7 +89,21 @@ func (s *survivingFolder) copyOf(g storage.RaftGroupID) (cluster.StoredReplica, 
 	if err == nil && c.TimeMs == 0 { // the log has only configuration and leader changes
 		c.TimeMs, err = applied.LogTimeIn(s.state, part)
 	}
+	if err == nil && c.Quarantined == "" {
+		if missing := s.checkDetached(part); missing != nil {
+			c.Quarantined = missing.Error()
+		}
+	}
 	return c, err
+}
+
+// checkDetached returns an error if the folder lacks a file that holds a partition's waiting packets.
+func (s *survivingFolder) checkDetached(p repository.PartitionID) error {
+	ranges, err := repository.DetachedEntries{Partition: p, State: applied.Reader(s.state)}.Ranges()
+	if err != nil {
+		return err
+	}
+	return s.log.CheckSegments(ranges)
 }
 
 // keyRange returns the bounds of a group's keys in the state.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -32,19 +34,18 @@ var (
 // damage.
 func TestFlippedBitAnywhere(t *testing.T) {
 	t.Parallel()
-	dir := dataDir(t)
-	b := stock(t, dir)
-	files := filesOf(t, dir)
+	folders := stockedFolders{}
 	became := map[string]int{}
 	for i := *flipFirst; i < *flipFirst+*flipCount; i++ {
-		x := &bitFlip{t: t, dir: filepath.Join(t.TempDir(), "waystation-data"), books: b.copy(), running: i%2 == 1}
+		from := folders.forCase(t, i)
+		x := &bitFlip{t: t, dir: filepath.Join(t.TempDir(), "waystation-data"), books: from.books.copy(), hooks: from.hooks, running: i%2 == 1}
 		if i%4 >= 2 {
 			x.sectors = storagetest.NewBadSectors(vfs.Default)
 		}
-		testkit.NoError(t, os.CopyFS(x.dir, os.DirFS(dir)))
-		x.draw(rand.New(rand.NewPCG(uint64(i), 4)), files)
+		testkit.NoError(t, os.CopyFS(x.dir, os.DirFS(from.dir)))
+		x.draw(rand.New(rand.NewPCG(uint64(i), 4)), filesOf(t, from.dir))
 		what := x.runTwice()
-		t.Logf("flip %d, %v: %s", i, x, what)
+		t.Logf("flip %d, %v, %v: %s", i, from, x, what)
 		became[what]++
 		if t.Failed() {
 			t.FailNow()
@@ -54,9 +55,57 @@ func TestFlippedBitAnywhere(t *testing.T) {
 	t.Logf("of %d flipped bits: %v", *flipCount, became)
 }
 
+// stockedFolder is a data folder that stock has filled. Each case of a test runs on a copy.
+type stockedFolder struct {
+	dir   string
+	hooks server.Hooks
+	books *packetLedger
+}
+
+func (f *stockedFolder) String() string {
+	if f.hooks.LogBytes > 0 {
+		return "detached entries"
+	}
+	return "plain log"
+}
+
+// stockedFolders has a folder for each limit on the log's size.
+type stockedFolders map[int64]*stockedFolder
+
+// forCase returns the folder of a test's i-th case. In every third case, the log is so small that entries are detached.
+func (all stockedFolders) forCase(t *testing.T, i int) *stockedFolder {
+	t.Helper()
+	var hooks server.Hooks
+	if i%3 == 1 {
+		hooks.LogBytes = 192 << 10
+	}
+	if all[hooks.LogBytes] == nil {
+		dir := dataDir(t)
+		all[hooks.LogBytes] = &stockedFolder{dir, hooks, stock(t, dir, hooks)}
+		if hooks.LogBytes > 0 && !hasDetachedEntries(t, dir) {
+			t.Fatal("the small log has detached no entry")
+		}
+	}
+	return all[hooks.LogBytes]
+}
+
+// hasDetachedEntries reads the state of a stopped node.
+func hasDetachedEntries(t *testing.T, dir string) bool {
+	t.Helper()
+	state, err := storage.OpenState(storage.DefaultStateConfig(filepath.Join(dir, "state")))
+	testkit.NoError(t, err)
+	defer state.Close()
+	for p := range repository.PartitionID(testConfig(dir).Partitions) {
+		if len(testkit.Must(repository.DetachedEntries{Partition: p, State: applied.Reader(state)}.Ranges())) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // stock fills a data folder with every kind of data: packets in the log and in the spill, settled
 // packets, leases and ids.
-func stock(t *testing.T, dir string) *packetLedger {
+func stock(t *testing.T, dir string, hooks server.Hooks) *packetLedger {
 	t.Helper()
 	b := openBooks(12)
 	fill := func(n *node) {
@@ -65,7 +114,8 @@ func stock(t *testing.T, dir string) *packetLedger {
 		}
 	}
 	var engine *cluster.Engine
-	n := startWith(t, dir, server.Hooks{OnEngineStart: func(e *cluster.Engine) { engine = e }})
+	hooks.OnEngineStart = func(e *cluster.Engine) { engine = e }
+	n := startWith(t, dir, hooks)
 	fill(n)
 	for range 4 {
 		testkit.NoError(t, b.work(t.Context(), n, 30))
@@ -79,7 +129,7 @@ func stock(t *testing.T, dir string) *packetLedger {
 		return engine.Status(1).First > 2
 	})
 	n.stop()
-	n = start(t, dir)
+	n = startWith(t, dir, hooks)
 	fill(n)
 	n.pull("ci", `{"max":5,"worker":"w"}`)
 	n.stop()
@@ -117,6 +167,7 @@ type bitFlip struct {
 	t       *testing.T
 	dir     string
 	books   *packetLedger
+	hooks   server.Hooks
 	running bool // the node runs meanwhile
 	file    string
 	at      int
@@ -125,10 +176,11 @@ type bitFlip struct {
 }
 
 func (x *bitFlip) launch() *node {
-	if x.sectors == nil {
-		return launch(x.t, x.dir, server.Hooks{})
+	hooks := x.hooks
+	if x.sectors != nil {
+		hooks.Disk = x.sectors
 	}
-	return launch(x.t, x.dir, server.Hooks{Disk: x.sectors})
+	return launch(x.t, x.dir, hooks)
 }
 
 func (x *bitFlip) String() string {

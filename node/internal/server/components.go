@@ -38,11 +38,11 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	c.CheckSpace, c.DiskFull, c.FreeBytes = n.disk.checkSnapshotSpace, n.disk.full, n.disk.knownHeadroom
 	c.SpareBytes, c.OnTimedCheck = n.disk.spillAllowance, n.reclaimInBackground
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, in.registry
+	// Below this level, the node must be able to return to a version that does not know detached entries.
+	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= meta.FeatureCombined }
 	c.Zone = n.member.ZoneOfReplica
 	in.resources.configureEngine(&c, int(b.Partitions)+1)
-	if in.hooks.LogHoldBytes > 0 {
-		c.HoldBytes = in.hooks.LogHoldBytes
-	}
+	in.hooks.configureEngine(&c)
 	if n.engine, err = cluster.Open(c); err != nil {
 		return err
 	}

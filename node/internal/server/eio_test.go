@@ -32,17 +32,16 @@ var (
 // on a healthy disk without the unsynced writes, everything acknowledged must be there.
 func TestFailingDisk(t *testing.T) {
 	t.Parallel()
-	dir := dataDir(t)
-	b := stock(t, dir)
+	folders := stockedFolders{}
 	became := map[string]int{}
 	for i := *faultFirst; i < *faultFirst+*faultCount; i++ {
-		x := newBadDisk(t, i)
-		testkit.NoError(t, os.CopyFS(x.dir, os.DirFS(dir)))
-		books := b.copy()
-		what := x.runNode(books)
-		t.Logf("fault %d, %v: %s", i, x, what)
+		from, x := folders.forCase(t, i), newBadDisk(t, i)
+		testkit.NoError(t, os.CopyFS(x.dir, os.DirFS(from.dir)))
+		books := from.books.copy()
+		what := x.runNode(books, from.hooks)
+		t.Logf("fault %d, %v, %v: %s", i, from, x, what)
 		became[fmt.Sprintf("%v: %s", x.kind, what)]++
-		n := start(t, x.dir)
+		n := startWith(t, x.dir, from.hooks)
 		if damage := books.audit(n); len(damage) > 0 {
 			t.Errorf("after a restart on a good disk: %v", damage)
 		}
@@ -124,10 +123,11 @@ func (x *failingDisk) MaybeError(op errorfs.Op) error {
 }
 
 // runNode runs a node with clients on the disk, and returns the outcome.
-func (x *failingDisk) runNode(b *packetLedger) string {
+func (x *failingDisk) runNode(b *packetLedger, hooks server.Hooks) string {
 	lossy, err := faultfs.NewLossyFS(faultfs.LossyConfig{Dir: x.dir, Seed: uint64(x.n), WriteThroughPercent: 30})
 	testkit.NoError(x.t, err)
-	n := launch(x.t, x.dir, server.Hooks{Disk: errorfs.Wrap(lossy, x)})
+	hooks.Disk = errorfs.Wrap(lossy, x)
+	n := launch(x.t, x.dir, hooks)
 	if err := n.serves(); err != nil {
 		x.requireNamed(err)
 		return "start refused"

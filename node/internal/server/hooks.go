@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/storage"
+	"github.com/waystation/waystation/storage/raftlog"
 )
 
 // Hooks replace parts of a node's environment, for tests and for packages trial and embedded. The
@@ -26,6 +27,8 @@ type Hooks struct {
 	StorageFormat uint32
 	// LogHoldBytes is how much of a raft group's log is retained for an absent replica.
 	LogHoldBytes int64
+	// LogBytes, if not 0, is the limit on the size of all raft logs together. The log's files shrink in proportion.
+	LogBytes int64
 	// Disk is the stores' file system; nil: the real one.
 	Disk storage.FS
 	// Network connects the node to the other nodes; nil: the real network.
@@ -49,6 +52,20 @@ type Hooks struct {
 
 // targetLevel returns the feature level of a new cluster, and after an upgrade.
 func (h Hooks) targetLevel() uint32 { return cmp.Or(h.FeatureLevel, meta.Supported().Max) }
+
+func (h Hooks) configureEngine(c *cluster.Config) {
+	c.HoldBytes = cmp.Or(h.LogHoldBytes, c.HoldBytes)
+	if h.LogBytes > 0 {
+		c.TotalLogBytes, c.MaxLogBytes, c.GroupLogBytes = h.LogBytes, h.LogBytes, h.LogBytes/2
+		c.SettledLogBytes = min(c.SettledLogBytes, h.LogBytes/4)
+	}
+}
+
+func (h Hooks) configureLog(c *raftlog.LogConfig) {
+	if h.LogBytes > 0 {
+		c.SegmentBytes = min(c.SegmentBytes, max(h.LogBytes/4, 64*kib))
+	}
+}
 
 // freeSpaceFunc returns the function that measures a folder's free space.
 func (h Hooks) freeSpaceFunc() func(string) (int64, bool) {

@@ -193,6 +193,7 @@ func (n *node) stateMachine(g storage.RaftGroupID) cluster.StateMachine {
 
 var (
 	_ cluster.SpillPlanner = (*actors.Partition)(nil)
+	_ cluster.Detacher     = (*actors.Partition)(nil)
 	_ cluster.Eraser       = (*actors.Partition)(nil)
 )
 

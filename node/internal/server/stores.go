@@ -32,6 +32,7 @@ func (n *node) openStores(in *instance) (*stores, error) {
 	logCfg.FS, logCfg.Logger, logCfg.Registerer, logCfg.Fatal = fs, in.logger, in.registry, in.fail
 	logCfg.Damaged = n.reportDamage
 	in.resources.configureLog(&logCfg)
+	in.hooks.configureLog(&logCfg)
 	stateCfg := storage.DefaultStateConfig(filepath.Join(dir, "state"))
 	stateCfg.FS, stateCfg.Logger, stateCfg.Fatal = fs, in.logger, in.fail
 	stateCfg.Groups, stateCfg.Damaged = n.keyRanges, n.reportDamage

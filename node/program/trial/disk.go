@@ -25,11 +25,15 @@ type Network = server.Network
 // Run runs a node until ctx ends, with its data folder on the simulated disk d. If n is nil, the node uses the real network. A process that
 // runs several nodes sets heapLimit, in bytes. If heapLimit is 0, the node's own limit applies.
 func Run(ctx context.Context, cfg config.Config, d *Disk, n *Network, heapLimit int64, stdout io.Writer, logger *slog.Logger) error {
-	return server.Run(ctx, cfg, stdout, logger, server.Hooks{Disk: d.slow, Network: n, HeapLimit: heapLimit})
+	return server.Run(ctx, cfg, stdout, logger, server.Hooks{Disk: d.slow, LogBytes: d.LogBytes, Network: n, HeapLimit: heapLimit})
 }
 
 // Disk is a file system whose syncs can be delayed.
-type Disk struct{ slow *faultfs.SlowFS }
+type Disk struct {
+	// LogBytes, if not 0, limits the raft logs on this disk, so that a small backlog exceeds them. Set it before Run.
+	LogBytes int64
+	slow     *faultfs.SlowFS
+}
 
 // survivingPercent is the share of unsynced writes that reach a lossy disk anyway.
 const survivingPercent = 30
@@ -51,7 +55,7 @@ func NewDisk(dataDir string, lossy bool, seed uint64) (*Disk, error) {
 }
 
 // NewDiskOnFS returns a disk on top of another file system, such as one in memory.
-func NewDiskOnFS(fs storage.FS) *Disk { return &Disk{faultfs.NewSlowFS(fs)} }
+func NewDiskOnFS(fs storage.FS) *Disk { return &Disk{slow: faultfs.NewSlowFS(fs)} }
 
 // SetSyncDelay adds delay to every later sync. It may be called at any time.
 func (d *Disk) SetSyncDelay(delay time.Duration) { d.slow.SetSyncDelay(delay) }

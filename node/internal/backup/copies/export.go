@@ -122,7 +122,7 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		return err
 	}
 	out := bufio.NewWriterSize(chunkWriter{send, newRateLimiter(ctx, c.cfg.BytesPerSecond)}, exportChunkBytes)
-	if _, err := storage.ExportRange(out, snapshot.State, snapshot.Lower, snapshot.Upper); err != nil {
+	if _, err := storage.ExportRange(out, snapshot.Records(), snapshot.Lower, snapshot.Upper); err != nil {
 		if errors.Is(err, storage.ErrCorrupt) {
 			return errors.New(c.failureResponse(g, err).GetError())
 		}
