@@ -115,10 +115,10 @@ planted: ## Break each promise in a copy of the tree and check that a test fails
 	go run ./systemtest/planted
 
 chaos: ## Kill, pause and cut off three nodes in turn under load, and verify every packet; HTML=FILE writes a report
-	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault kill:every=10s,pause:every=7s,partition:every=13s $(if $(HTML),--html $(HTML))
+	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault kill:every=10s,pause:every=7s,partition:every=13s $(if $(HTML),--html $(HTML)) $(ARGS)
 
 powerloss: ## Cut the power of three nodes under load, and verify every packet
-	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s
+	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s $(ARGS)
 
 .PHONY: batches
 batches: ## Redraw docs/reference/batches.svg and batches-latency.svg: throughput and latency by lane depth and batch size

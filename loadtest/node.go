@@ -37,6 +37,7 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitFailed
 	}
+	disk.LogBytes = spec.LogBytes
 	go func() {
 		readCommands(stdin, disk.SetSyncDelay)
 		cancel()

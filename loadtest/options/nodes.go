@@ -54,10 +54,11 @@ func (o *Options) validateGrow(need rule) {
 // maxPrefill is the number of ids that takes about 100 GB of disk.
 const maxPrefill = 2_000_000_000
 
-// validateData checks --prefill-ids and --data.
+// validateData checks --prefill-ids, --log-limit and --data.
 func (o *Options) validateData(need rule) {
 	oneLocalNode := o.Targets == "" && o.Nodes == 1 && len(o.Grow) == 0
 	need(o.PrefillIDs >= 0 && o.PrefillIDs <= maxPrefill, "--prefill-ids %d: must be 0 to %d", o.PrefillIDs, maxPrefill)
 	need(o.PrefillIDs <= 0 || oneLocalNode, "--prefill-ids: works only with one local node; leave --target, --nodes and --grow out")
+	need(o.LogLimit == 0 || o.Targets == "" && o.LogLimit >= 1<<20, "--log-limit: must be 1MiB or more, and works only with local nodes")
 	need(o.Data == "" || oneLocalNode, "--data: works only with one local node; leave --target, --nodes and --grow out")
 }

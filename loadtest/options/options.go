@@ -115,6 +115,8 @@ type Options struct {
 	IDs    IDs
 	// PrefillIDs is the number of packet ids written to the node before the load.
 	PrefillIDs int
+	// LogLimit, if not 0, replaces the local nodes' limit on their raft logs, in bytes.
+	LogLimit int64
 	// Data is the local node's data folder, which is kept. If it is empty, a temporary folder is
 	// used.
 	Data string

@@ -92,6 +92,7 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.Float64Var(&o.Resend, "resend", o.Resend, "`FRACTION` Share of packets that are sent twice, from 0 to 1.")
 	fs.Func("ids", "`KIND` How resends are deduplicated: position or id. Default: position.", func(s string) error { o.IDs = IDs(s); return nil })
 	fs.IntVar(&o.PrefillIDs, "prefill-ids", o.PrefillIDs, "`N` Store N packet ids in the node before the load, as if they had arrived in the last 50 minutes.")
+	fs.Func("log-limit", "`SIZE` Limit each local node's raft log, as in 256MiB, so that a small backlog exceeds it. Default: the node's own limit.", parsedInto(&o.LogLimit, parseSize))
 	fs.StringVar(&o.Data, "data", o.Data, "`FOLDER` Keep the local node's data in FOLDER for the next test. Default: a temporary folder.")
 	fs.StringVar(phases, "phases", *phases, "`LIST` publish,work runs workers. publish runs none, and reads every repository back at the end.")
 	fs.Func("fault", "`SPEC,...` Inject faults during the load, such as kill:every=5s,pause:every=7s,for=1s. The faults are kill, pause, partition, powerloss, slowdisk, site and link. Each needs every=DURATION. All but powerloss take for=DURATION, and slowdisk takes delay=DURATION. See above for site and link.", parsedInto(&o.Faults, ParseFaults))

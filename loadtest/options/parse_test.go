@@ -153,6 +153,8 @@ func TestParseRefuses(t *testing.T) {
 		{"--workload source --together 10", "--workload synthetic"},
 		{"--workload source --skew 1", "--workload synthetic"},
 		{"--scenario backlog --together 10", "without a scenario"},
+		{"--log-limit 5", "such as 20GB"},
+		{"--log-limit 0.5MiB", "1MiB or more"},
 		{"--prefill-ids -1", "--prefill-ids"},
 		{"--prefill-ids 10 --nodes 3", "only with one local node"},
 		{"--data x --target a:1", "only with one local node"},
