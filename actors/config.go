@@ -72,9 +72,6 @@ type Config struct {
 	// SpillPressure reports how far the spill is behind the log's growth: 0 if the log has space, 1 at
 	// its limit. Packets are proposed more slowly as it rises. It must not block. Nil means 0.
 	SpillPressure func() float64
-	// ObserveReceipts, if not nil, is called after each entry has been answered. It receives the entry's number of packets,
-	// their total size, and the time that the first packet has waited. It must not block.
-	ObserveReceipts func(packets, bytes int, took time.Duration)
 	// PackShare returns which fraction of the compressible bytes should be compressed, from 0 to 1. It is called once for
 	// each entry that has compressible bytes, and must be fast. If it is nil, the fraction is 1.
 	PackShare func() float64

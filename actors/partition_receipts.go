@@ -35,6 +35,9 @@ func (p *Partition) answerFinishedEntry() {
 	p.loop.pipeline.recycle(e)
 }
 
+// NodePublishedBytes returns the total size of the packets that all partitions of this node have proposed and answered.
+func (p *Partition) NodePublishedBytes() int64 { return p.relay.intake.drainedBytes.Load() }
+
 // reposPrefetchDistance is how many repositories ahead answerPackets prefetches.
 const reposPrefetchDistance = 6
 
@@ -149,9 +152,6 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 	p.relay.metrics.stages.add(&e.times, now, &t)
 	if failure == intake.Decided {
 		p.rememberCommit(e, now, &t)
-		if observe := p.relay.cfg.ObserveReceipts; observe != nil && len(e.packets) > 0 {
-			observe(len(e.packets), e.bytes, now-e.packets[0].arrived)
-		}
 	}
 	e.tracePackets(failure, decided)
 }

@@ -24,8 +24,6 @@ type Config struct {
 	TakeBytes int
 	// Buffers, if not nil, provides the memory for the packets of Take.
 	Buffers BufferPool
-	// Backlog, if not nil, slows the delivery of old packets so that new packets are not delayed.
-	Backlog *BacklogPacer
 	// MaxCredit bounds the packets that one session holds.
 	MaxCredit int
 	// MaintainEvery is the time between a leader's checks for due maintenance.

@@ -34,7 +34,7 @@ func (x *handout) credit() int {
 }
 
 // Take appends deliveries to dst, at most as many as the limit. It does not wait for new packets, but it may block to read from the
-// disk, or for up to maxBacklogWait to slow down a backlog. The caller owns the packets' bytes, and may recycle them: see NewRecycler.
+// disk, or for up to maxBacklogWait before a backlog. The caller owns the packets' bytes, and may recycle them: see NewRecycler.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
 	return h.takeUpTo(limit, h.s.g.service.cfg.TakeBytes, dst)
 }
@@ -48,7 +48,11 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	}
 	defer d.readerPool.Put(r)
 	defer r.reset()
-	if r.list = h.dequeue(h.awaitBacklogStep(limit, maxBytes), maxBytes, r.list); len(r.list) == 0 {
+	maxBytes, inTurn := h.awaitBacklogTurn(maxBytes)
+	if r.serial = inTurn; inTurn {
+		defer d.backlog.endTurn()
+	}
+	if r.list = h.dequeue(limit, maxBytes, r.list); len(r.list) == 0 {
 		return dst
 	}
 	pool := d.cfg.Buffers

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -36,8 +35,6 @@ type consumerGroup struct {
 	processTimes  *metric.Durations // from hand-out to settlement
 
 	stableWork, variantWork workCounters
-
-	nextBacklogStep time.Duration // the earliest time of the group's next backlog step; guarded by BacklogPacer.mu
 
 	slowest  timing.Slowest
 	variants *variantRouter

@@ -10,7 +10,7 @@
 //	settle.go         settlements
 //	session_growth.go adding a busy lane's next packets to its lease
 //	payloads.go       reading the packets that are handed out
-//	backlog_*.go      making a backlog give way to new packets
+//	backlog.go        letting new packets go before a backlog
 //	lease_timing.go   spans, and slow packets
 //	renew.go          renewals
 //	revoke.go         leases that a cancel, seek or purge ends

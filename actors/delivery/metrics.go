@@ -33,7 +33,7 @@ func (d *Service) registerMetrics(reg prometheus.Registerer) error {
 		rateLimitWait: metric.Add(s, metric.NewDurationsVec(names, "waystation_actors_rate_limit_wait_seconds", "How long workers waited for their group's rate limit while repositories were ready.")),
 		expired:       s.Counter("waystation_actors_expired_leases_total", "Leases that expired."),
 		damaged:       s.Counter("waystation_actors_damaged_payloads_total", "Packets whose stored bytes are damaged or missing."),
-		backlogWait:   s.Counter("waystation_actors_backlog_wait_seconds_total", "How long deliveries of a backlog have given way to new packets, summed over the workers."),
+		backlogWait:   s.Counter("waystation_actors_backlog_wait_seconds_total", "How long deliveries of a backlog have waited for their turn while new packets arrived, summed over the workers."),
 		variantSettlements: metric.Add(s, metric.NewCounterVec(names, "waystation_actors_variant_settlements_total",
 			"Settlements of groups with a variant, by variant and outcome.", "variant", "outcome")),
 		variantProcess: metric.Add(s, metric.NewDurationsVec(names, "waystation_actors_variant_process_seconds", "From a packet's hand-out to its settlement, by variant.", "variant")),

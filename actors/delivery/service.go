@@ -40,6 +40,7 @@ type Partition interface {
 	Grant(g *repository.Grant, done func(*repository.GrantResult, error))
 	Command(add func(*repository.EntryBuilder), done func(*repository.Results, error))
 	Barrier(done func(error))
+	NodePublishedBytes() int64
 	StoredPayload(ref repository.Ref, dst []byte) ([]byte, error)
 	PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool)
 	PrepareNext(repo string, packets []*waystationv1.CodePacket, from actors.Inheritance) ([]repository.PublishPacket, *refuse.Refusal)
@@ -60,6 +61,7 @@ type Service struct {
 	metrics     deliveryMetrics
 	compressor  *resultcodec.Compressor
 	workers     *workerRegistry
+	backlog     backlogTurns
 
 	forgetMu sync.Mutex // held throughout ForgetGroup, and taken before mu
 
@@ -95,6 +97,7 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 		cfg: cfg, hash: hash, groupSource: groups, log: logger,
 		groupsByID: map[repository.GroupID]*consumerGroup{},
 	}
+	d.backlog.turn = make(chan struct{}, 1)
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.workers = newWorkerRegistry(d.mono)
 	var err error

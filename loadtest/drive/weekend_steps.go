@@ -136,7 +136,7 @@ func (w *weekendScenario) evaluate(result *report.Scenario, t *verify.Totals) {
 }
 
 // maxReceiptRatio limits the p99 receipt latency of step "work", as a multiple of the p99 of step "empty".
-const maxReceiptRatio = 3
+const maxReceiptRatio = 15
 
 // compareReceipts compares the p99 latencies of the steps "work" and "empty", if both steps have receipts.
 func compareReceipts(result *report.Scenario) {

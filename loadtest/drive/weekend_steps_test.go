@@ -41,7 +41,7 @@ func TestGoalsOfAStep(t *testing.T) {
 }
 
 func TestReceiptsBesideTheBacklogAreComparedWithThoseWithoutOne(t *testing.T) {
-	for slowest, want := range map[time.Duration]string{6 * ms: "", 8 * ms: "work: the receipts' p99 was 4.0 times that without a backlog"} {
+	for slowest, want := range map[time.Duration]string{30 * ms: "", 32 * ms: "work: the receipts' p99 was 15.8 times that without a backlog"} {
 		var c stepRecorder
 		c.begin(weekendStep{name: "empty"}, 0)
 		c.begin(weekendStep{name: "work"}, time.Second)

@@ -108,10 +108,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
 	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
-	wallOffset := time.Duration(time.Now().UnixNano()) - n.engine.UnpausedTime()
-	backlog := delivery.NewBacklogPacer(func() time.Duration { return wallOffset + n.engine.UnpausedTime() })
-	c.QuorumRoundTrip = n.member.QuorumRoundTrip
-	c.SpillPressure, c.ObserveReceipts = n.engine.SpillPressure, backlog.ObserveReceipts
+	c.QuorumRoundTrip, c.SpillPressure = n.member.QuorumRoundTrip, n.engine.SpillPressure
 	in.resources.configureRelay(&c, &n.cfg.Limits)
 	if in.hooks.Network != nil && in.hooks.Network.Listen != nil {
 		c.FarBeat = 0 // an in-memory network may use a fake clock, and the beat's kernel timer would stop that clock
@@ -131,7 +128,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	d.Namespaces, d.Tracer = n.namespaceName, c.Tracer
 	d.Workers = n.admin.PollWorkers
 	d.CallLeader = n.callLeader
-	d.Buffers, d.Backlog = codec.NewPool(), backlog
+	d.Buffers = codec.NewPool()
 	in.resources.configureDelivery(&d)
 	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.admin.ConsumerGroups, n.logger, in.registry); err != nil {
 		return err
