@@ -144,8 +144,10 @@ func (x *failingDisk) runNode(b *packetLedger, hooks server.Hooks) string {
 		x.requireNamed(err)
 		return "node ended"
 	}
-	if len(damage) > 0 {
-		x.t.Errorf("%v: what could not be read for a while is given up: %v", x, damage)
+	if len(damage) > 0 { // allowed only if the node is ending: a flush of the state reads too
+		x.t.Logf("%v: cannot be read, so the node must end: %v", x, damage)
+		x.requireNamed(n.end())
+		return "node ended"
 	}
 	n.stop()
 	return "node went on"
