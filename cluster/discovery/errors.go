@@ -10,16 +10,6 @@ var (
 	// ErrOtherCluster means that this node's data folder belongs to a different cluster than the
 	// one to join.
 	ErrOtherCluster = errors.New("the data folder belongs to another cluster")
-	// ErrOtherName means that the cluster's name differs from the configured one.
-	ErrOtherName = errors.New("another cluster name")
-	// ErrNoCluster means that the other node belongs to no cluster yet. A later retry may succeed.
-	ErrNoCluster = errors.New("no cluster there yet")
-	// ErrVersion means that this node's program is too old for the cluster.
-	ErrVersion = errors.New("incompatible version")
-	// ErrFormat means that the two nodes differ in storage format or partition count.
-	ErrFormat = errors.New("incompatible format")
-	// ErrTakenName means that another node of the cluster has this node's name.
-	ErrTakenName = errors.New("node name is taken")
 	// ErrSeveralClusters means that several clusters with the same name run on this machine.
 	ErrSeveralClusters = errors.New("several clusters of this name run on this machine")
 	// ErrNoHome means that the Home folder cannot be created.

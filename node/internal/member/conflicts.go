@@ -41,16 +41,13 @@ func (m *Member) checkSeedClusters(ctx context.Context, seeds []string) error {
 	if b == nil || !slices.ContainsFunc(all, func(x gossip.Member) bool { return !x.Cluster.IsZero() && x.Cluster != b.Cluster }) {
 		return nil
 	}
-	named, s := resolveAll(ctx, seeds), m.cfg.Settings
-	here := discovery.JoinSide{
-		Node: m.cfg.Identity.Node, Life: m.cfg.Identity.Life, Name: s.Name, Cluster: b.Cluster, ClusterName: s.ClusterName,
-		Level: featureLevel, DataDir: s.DataDir,
-	}
+	named := resolveAll(ctx, seeds)
+	here := discovery.JoinSide{Node: m.cfg.Identity.Node, Life: m.cfg.Identity.Life, Cluster: b.Cluster, DataDir: m.cfg.Settings.DataDir}
 	for _, x := range all {
 		if x.Self || x.Cluster.IsZero() || !named[x.Address] {
 			continue
 		}
-		there := discovery.JoinSide{Node: x.Node, Name: x.Name, Cluster: x.Cluster, ClusterName: s.ClusterName, Level: featureLevel, Address: x.Address.String()}
+		there := discovery.JoinSide{Node: x.Node, Cluster: x.Cluster, Address: x.Address.String()}
 		if err := discovery.CheckJoin(here, there); err != nil {
 			return fmt.Errorf("%w: --join: %w", ErrRefused, err)
 		}
