@@ -32,8 +32,6 @@ type fakeRaftGroup struct {
 	avoid  []identity.NodeID
 	mover  *Mover
 	now    time.Duration
-
-	logBytes bool // the size of the log is known: 1 MiB an entry
 }
 
 const partition = storage.RaftGroupID(1)
@@ -137,9 +135,6 @@ func (t *fakeRaftGroup) input(view *meta.View) Input {
 				NeedsSnapshot: t.lives(id) && t.match[id] == 0 && t.behind[id] == 0,
 			})
 		}
-	}
-	if t.logBytes {
-		in.LogBytes = func(index uint64) int64 { return int64(t.commit-index) << 20 }
 	}
 	return in
 }

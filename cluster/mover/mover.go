@@ -49,8 +49,6 @@ type Input struct {
 	Progress []replica.Progress
 	// Snapshots lists the snapshots that the leader is sending, or that wait to be sent.
 	Snapshots []replica.SnapshotProgress
-	// LogBytes, if not nil, returns the size of the log after an index.
-	LogBytes func(index uint64) int64
 	// Avoid lists the nodes that should not lead, for example because their clock is skewed or they
 	// are about to stop. It may include this node. Draining nodes need not be listed.
 	Avoid []identity.NodeID

@@ -184,11 +184,9 @@ func TestWaitReasons(t *testing.T) {
 		"replica 2 on node b waits for its turn to take a snapshot": func(in *Input) {
 			in.Progress[0].NeedsSnapshot, in.Snapshots = true, []replica.SnapshotProgress{{To: 1, LastErr: io.EOF}, {To: 2}}
 		},
-		"replica 2 on node b is 40 entries behind": func(in *Input) { in.Progress[0].Match, in.Progress[0].CatchingUp = 60, true },
-		"replica 2 on node b is still catching up": func(in *Input) { in.Progress[0].CatchingUp = true },
-		"replica 2 on node b has only just come up": func(in *Input) {
-			in.Term, in.LogBytes = 7, func(uint64) int64 { return 0 }
-		},
+		"replica 2 on node b is 40 entries behind":  func(in *Input) { in.Progress[0].Match, in.Progress[0].CatchingUp = 60, true },
+		"replica 2 on node b is still catching up":  func(in *Input) { in.Progress[0].CatchingUp = true },
+		"replica 2 on node b has only just come up": func(in *Input) { in.Term = 7 },
 		"replica 3 on node c takes a snapshot: 1 MiB of about 1.0 GiB sent": func(in *Input) {
 			in.Snapshots = []replica.SnapshotProgress{{To: 4}, {To: 3, Sending: true, SentBytes: 1 << 20, TotalBytes: 1 << 30}}
 		},

@@ -111,8 +111,6 @@ func (g *groupPlanner) explainNotReady(id storage.ReplicaID) {
 		g.addWaitReason("%s is not responding", g.describeReplica(id))
 	case p.NeedsSnapshot:
 		g.addWaitReason("%s %s", g.describeReplica(id), g.describeSnapshot(id))
-	case !g.caughtUp(id) && g.in.LogBytes != nil:
-		g.addWaitReason("%s is %s behind", g.describeReplica(id), formatBytes(g.in.LogBytes(p.Match)))
 	case !g.caughtUp(id):
 		g.addWaitReason("%s is %d entries behind", g.describeReplica(id), g.in.Commit-p.Match)
 	default:

@@ -20,7 +20,6 @@ import (
 //	replace b         the replica on b was quarantined
 //	down b, up b      a node fails, or comes back
 //	behind b 90       the replica on b lacks so many entries, until behind b 0
-//	bytes             from now on the size of the log is known: 1 MiB an entry
 //	avoid b           node b should not lead; avoid alone ends that
 //	elect b           the replica on b leads
 //	run               plan and do until nothing changes any more, 200 ms a look
@@ -67,8 +66,6 @@ func (t *fakeRaftGroup) command(tt *testing.T, out *strings.Builder, f []string)
 			tt.Fatal(err)
 		}
 		t.behind[id], t.match[id] = n, t.commit-n
-	case "bytes":
-		t.logBytes = true
 	case "avoid":
 		t.avoid = nil
 		for _, n := range f[1:] {
