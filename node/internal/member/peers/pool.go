@@ -146,12 +146,6 @@ func (p *Pool) Peer(node, addr string) (peerv1.PeerClient, error) {
 	return peerv1.NewPeerClient(c), nil
 }
 
-// Keep closes the connections to all addresses that are not in addrs. Calls in progress on them
-// fail.
-func (p *Pool) Keep(addrs map[string]bool) {
-	p.closeIf(func(to connKey) bool { return !addrs[to.addr] })
-}
-
 // Drop closes the connections to a node. Calls in progress fail, and the next call connects again.
 func (p *Pool) Drop(node string) {
 	p.closeIf(func(to connKey) bool { return to.node == node })
@@ -177,5 +171,5 @@ func (p *Pool) Close() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	p.Keep(nil)
+	p.closeIf(func(connKey) bool { return true })
 }

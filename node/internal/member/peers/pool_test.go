@@ -77,12 +77,12 @@ func TestPool(t *testing.T) {
 		t.Error("one address has two connections")
 	}
 	kept, _ := p.Conn("id-b", b)
-	p.Keep(map[string]bool{b: true})
+	p.Drop("")
 	if again, _ := p.Conn("id-b", b); again != kept {
 		t.Error("a connection that is in use was replaced")
 	}
 	if _, err := peerv1.NewPeerClient(held).Info(t.Context(), &peerv1.InfoRequest{}); status.Code(err) != codes.Canceled {
-		t.Errorf("a connection that is not kept answers %v", err)
+		t.Errorf("a connection that was dropped answers %v", err)
 	}
 	for addr, want := range map[string]string{a: "a", b: "b"} {
 		if got, err := info(t, p, addr); got != want || err != nil {
