@@ -34,7 +34,7 @@ func runAudit(ctx context.Context, cmd *command.Invocation) (err error) {
 	if q.Until, err = auditTime("until", *until); err != nil {
 		return err
 	}
-	return eachPage(ctx, cmd.Node.ListAudit, q, func(page *waystationv1.ListAuditResponse) error {
+	return command.EachPage(ctx, cmd.Node.ListAudit, q, func(page *waystationv1.ListAuditResponse) error {
 		first := q.GetCursor() == ""
 		err := printAudit(cmd.Out, cmd.Format, page.GetRecords(), first)
 		if err == nil && first && page.GetCursor() == "" && !q.All {

@@ -205,7 +205,7 @@ func waitForRate(ctx context.Context, begun time.Time, done uint64, rate uint32)
 	return cadence.Wait(ctx, time.Until(begun.Add(time.Duration(done)*time.Second/time.Duration(rate))))
 }
 
-func printDeadCount(ctx context.Context, cmd *command.Invocation, req *waystationv1.RedriveDeadLettersRequest, what string, count uint64, resp paged) error {
+func printDeadCount(ctx context.Context, cmd *command.Invocation, req *waystationv1.RedriveDeadLettersRequest, what string, count uint64, resp command.Paged) error {
 	if cmd.JSON() {
 		return command.PrintJSON(cmd.Out, apijson.MarshalResponse(req, resp))
 	}

@@ -25,7 +25,7 @@ func runDeadCount(ctx context.Context, cmd *command.Invocation) error {
 		return err
 	}
 	sum, tally, progress := &waystationv1.CountDeadLettersResponse{}, errorgroup.Tally{}, command.NewProgress(cmd.Err, cmd.Name())
-	err := eachPage(ctx, cmd.Node.CountDeadLetters, req, func(step *waystationv1.CountDeadLettersResponse) error {
+	err := command.EachPage(ctx, cmd.Node.CountDeadLetters, req, func(step *waystationv1.CountDeadLettersResponse) error {
 		for _, g := range step.GetErrorGroups() {
 			tally.Add(g)
 		}

@@ -104,7 +104,7 @@ func (e *deadExporter) write(ctx context.Context, w io.Writer) error {
 
 // writeListed writes the dead letters that match the export's filter. If sequences is not nil, it writes only those with a listed sequence.
 func (e *deadExporter) writeListed(ctx context.Context, w io.Writer, sequences []uint64) error {
-	return eachPage(ctx, e.node.ListDeadLetters, e.req, func(page *waystationv1.ListDeadLettersResponse) error {
+	return command.EachPage(ctx, e.node.ListDeadLetters, e.req, func(page *waystationv1.ListDeadLettersResponse) error {
 		for _, d := range page.GetDead() {
 			if sequences != nil && !slices.Contains(sequences, d.GetSequence()) {
 				continue

@@ -170,7 +170,7 @@ func runNamespaceList(ctx context.Context, cmd *command.Invocation) error {
 	if err := cmd.ParseOperands("[flags]", 0, "the command takes no arguments"); err != nil {
 		return err
 	}
-	all, err := allPages(ctx, cmd.Node.ListNamespaces, &waystationv1.ListNamespacesRequest{})
+	all, err := command.AllPages(ctx, cmd.Node.ListNamespaces, &waystationv1.ListNamespacesRequest{})
 	if err != nil {
 		return err
 	}

@@ -191,7 +191,7 @@ func runScheduleList(ctx context.Context, cmd *command.Invocation) error {
 	if err := cmd.ParseOperands("[flags]", 0, "the command takes no arguments"); err != nil {
 		return err
 	}
-	resp, err := allPages(ctx, cmd.Node.ListSchedules, &waystationv1.ListSchedulesRequest{})
+	resp, err := command.AllPages(ctx, cmd.Node.ListSchedules, &waystationv1.ListSchedulesRequest{})
 	if err != nil {
 		return err
 	}

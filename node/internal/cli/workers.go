@@ -23,7 +23,7 @@ func runWorkers(ctx context.Context, cmd *command.Invocation) error {
 	if err := cmd.ParseOnlyFlags("[--group GROUP] [flags]", ": name a group with --group"); err != nil {
 		return err
 	}
-	all, err := allPages(ctx, cmd.Node.ListWorkers, &waystationv1.ListWorkersRequest{Group: *group, Limit: workersPage})
+	all, err := command.AllPages(ctx, cmd.Node.ListWorkers, &waystationv1.ListWorkersRequest{Group: *group, Limit: workersPage})
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	"github.com/waystation/waystation/internal/protocol/setting"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/command"
 )
 
 // Object identifies the cluster, a namespace, a group or a schedule.
@@ -135,17 +136,11 @@ func (p *planner) check(ctx context.Context, o Object, at *place, q *waystationv
 
 func (p *planner) listNamespaces(ctx context.Context) (map[string]*waystationv1.Namespace, error) {
 	all := map[string]*waystationv1.Namespace{namespace.DefaultName: {}}
-	for cursor, more := "", true; more; more = cursor != "" {
-		resp, err := p.client.ListNamespaces(ctx, &waystationv1.ListNamespacesRequest{Cursor: cursor})
-		if err != nil {
-			return nil, err
-		}
-		for _, ns := range resp.GetNamespaces() {
-			all[ns.GetName()] = ns
-		}
-		cursor = resp.GetCursor()
+	listed, err := command.AllPages(ctx, p.client.ListNamespaces, &waystationv1.ListNamespacesRequest{})
+	for _, ns := range listed.GetNamespaces() {
+		all[ns.GetName()] = ns
 	}
-	return all, nil
+	return all, err
 }
 
 // compareNamespace plans a namespace with its groups and schedules. have is nil for a new one.
@@ -189,17 +184,11 @@ func (p *planner) listContents(ctx context.Context, groups map[string]*waystatio
 	for _, g := range listed.GetGroups() {
 		groups[g.GetName()] = g
 	}
-	for cursor, more := "", true; more; more = cursor != "" {
-		resp, err := p.client.ListSchedules(ctx, &waystationv1.ListSchedulesRequest{Cursor: cursor})
-		if err != nil {
-			return err
-		}
-		for _, s := range resp.GetSchedules() {
-			schedules[s.GetName()] = s
-		}
-		cursor = resp.GetCursor()
+	all, err := command.AllPages(ctx, p.client.ListSchedules, &waystationv1.ListSchedulesRequest{})
+	for _, s := range all.GetSchedules() {
+		schedules[s.GetName()] = s
 	}
-	return nil
+	return err
 }
 
 func (p *planner) compareLimits(ctx context.Context, ns *wantedNamespace, have *waystationv1.Namespace) error {
