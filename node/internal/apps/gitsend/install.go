@@ -225,13 +225,16 @@ func (r *Repository) Uninstall(ctx context.Context, s *Settings) (*Report, error
 		paths = append(paths, filepath.Join(top, husky9Dir), p.dir)
 	}
 	var dirs []hookDir
-	for _, path := range append(paths, s.hookDirs...) {
-		husky8 := strings.Replace(path, filepath.FromSlash(husky9Dir), husky8Dir, 1) // prepareForHusky writes into both folders
-		for _, path := range []string{husky8, path} {
-			if path, err := filepath.EvalSymlinks(path); err == nil && !slices.Contains(dirs, hookDir(path)) {
-				dirs = append(dirs, hookDir(path))
-			}
+	add := func(path string) {
+		if path, err := filepath.EvalSymlinks(path); err == nil && !slices.Contains(dirs, hookDir(path)) {
+			dirs = append(dirs, hookDir(path))
 		}
+	}
+	for _, path := range append(paths, s.hookDirs...) {
+		if strings.HasSuffix(filepath.ToSlash(path), "/"+husky9Dir) {
+			add(filepath.Dir(path)) // prepareForHusky also writes into the parent, which is the folder of husky 8
+		}
+		add(path)
 	}
 	for _, d := range dirs {
 		others, err := d.setUser(r.GitDir, false)
