@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -60,10 +62,8 @@ func (r *Replica) mayHaveConfChange(from uint64) bool {
 		if err != nil || len(ents) == 0 {
 			return true
 		}
-		for _, e := range ents {
-			if e.GetType() != pb.EntryNormal {
-				return true
-			}
+		if slices.ContainsFunc(ents, func(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }) {
+			return true
 		}
 		from += uint64(len(ents))
 	}

@@ -45,7 +45,6 @@ type killableWorker struct {
 // killEvent records when workers were killed, how many, and how many repositories they held.
 type killEvent struct {
 	at        time.Duration
-	workers   int
 	heldRepos int
 }
 
@@ -154,7 +153,7 @@ func (m *workersDieScenario) killHalf() {
 		w.cancel()
 		w.kill()
 	}
-	m.kills = append(m.kills, killEvent{at, half, held})
+	m.kills = append(m.kills, killEvent{at, held})
 	what := fmt.Sprintf("kill %d of %d workers, holding %d repositories", half, half+len(m.alive), held)
 	m.r.announce(at, what)
 	m.r.sampler.addEvent(at, what)

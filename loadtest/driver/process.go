@@ -144,10 +144,4 @@ func (p *process) wait(cause error) error {
 	return nil
 }
 
-// close stops the process if it is still running.
-func (p *process) close() {
-	p.kill()
-	_ = p.cmd.Wait()
-}
-
 func (p *process) kill() { _ = p.cmd.Process.Kill() }

@@ -43,7 +43,10 @@ func (p *Program) StartWorker(ctx context.Context) (*Worker, error) {
 }
 
 // Close ends the process. It must not be called during Run.
-func (w *Worker) Close() { w.proc.close() }
+func (w *Worker) Close() {
+	w.proc.kill()
+	_ = w.proc.cmd.Wait()
+}
 
 // Run reports the worker's events. When ctx ends, it waits for the worker to drain and exit. It returns an error if
 // the worker exits earlier, or does not exit cleanly.

@@ -47,8 +47,7 @@ func RunInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer
 	}
 	defer context.AfterFunc(ctx, func() { _ = hold.Close() })()
 	err = cmd.Wait()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
+	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
 		return 0, fmt.Errorf("run in network namespace: %w", err)
 	}
 	return cmd.ProcessState.ExitCode(), nil

@@ -82,7 +82,7 @@ func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResp
 	for g := meta.MetaGroup; g <= meta.RaftGroupOf(v.Cluster.Partitions-1); g++ {
 		leads := member.LeaderReport(reports, g)
 		if leads == nil {
-			return raftGroupName(g) + " has no leader"
+			return meta.RaftGroupName(g) + " has no leader"
 		}
 		all, stay, counts := len(leads.GetVoters()), 0, false
 		for _, r := range leads.GetVoters() {
@@ -95,15 +95,8 @@ func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResp
 			}
 		}
 		if counts && stay <= all/2 {
-			return fmt.Sprintf("%s counts on it: of %d voters, %d would be left", raftGroupName(g), all, stay)
+			return fmt.Sprintf("%s counts on it: of %d voters, %d would be left", meta.RaftGroupName(g), all, stay)
 		}
 	}
 	return ""
-}
-
-func raftGroupName(g storage.RaftGroupID) string {
-	if g == meta.MetaGroup {
-		return "meta"
-	}
-	return fmt.Sprintf("partition %d", g-1)
 }

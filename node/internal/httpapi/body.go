@@ -57,7 +57,7 @@ func (h *Handler) readReserved(w http.ResponseWriter, r *http.Request, buffer []
 		err = bodyTooLarge(field, limit)
 	}
 	if err != nil {
-		return nil, bodyError(err, field, limit)
+		return nil, bodyError(err, field)
 	}
 	return body, access.FromContext(r.Context()).Err()
 }
@@ -115,10 +115,9 @@ func discardBody(r *http.Request) {
 	}
 }
 
-func bodyError(err error, field string, limit int64) error {
-	var call *refuse.Refusal
+func bodyError(err error, field string) error {
 	switch {
-	case errors.As(err, &call):
+	case errors.As(err, new(*refuse.Refusal)):
 		return err
 	case errors.Is(err, errTooSlow):
 		return requestTimeout("the body arrived at less than 1 KiB a second; it was not stored: send it over a faster connection, or in smaller packets")

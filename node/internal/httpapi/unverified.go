@@ -75,7 +75,7 @@ func (h *Handler) readUnverified(w http.ResponseWriter, r *http.Request, from ne
 		}
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, release, bodyError(err, "content", limit)
+		return nil, release, bodyError(err, "content")
 	}
 	_ = control.SetReadDeadline(time.Time{}) // see readWithDeadlines
 	return body, release, nil

@@ -30,15 +30,7 @@ func (h *accessHost) View() *meta.View {
 func (h *accessHost) CaughtUp() bool { return h.node().caughtUp() }
 
 // Size implements quota.Cluster.
-func (h *accessHost) Size() (members int) {
-	v := h.View()
-	for i := range v.Nodes {
-		if v.Nodes[i].State != meta.NodeRemoved {
-			members++
-		}
-	}
-	return members
-}
+func (h *accessHost) Size() int { return len(h.View().Members()) }
 
 // auditStore implements audit.Store.
 type auditStore struct{ host *accessHost }
