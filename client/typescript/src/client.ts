@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { Admin, type CancelPacketResponse, type DeadLetter, type ListDeadLettersRequest } from "./admin/generated.js";
-import { checkInteger, checkIterable, checkNumber, checkOptions, checkText, isBytes } from "./check.js";
+import { checkFlag, checkInteger, checkIterable, checkNumber, checkOptions, checkText, isBytes } from "./check.js";
 import { Compression, type CompressionOptions } from "./compression.js";
 import { closedError, invalid } from "./errors.js";
 import { Connection, type CallOptions, type Request } from "./net/connection.js";
@@ -36,6 +36,8 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
   window?: number | undefined;
   /** How many bytes of content may wait for receipts before the client counts as full. Default: 64 MiB. */
   windowBytes?: number | undefined;
+  /** Whether packets are compressed while they travel. By default they are, except on loopback. A bundle for the web ignores this option. */
+  wireCompression?: boolean | undefined;
 }
 
 export interface PublishOptions extends PacketOptions, CallOptions {}
@@ -54,7 +56,7 @@ export interface GroupOptions extends CallOptions {
   group: string;
 }
 
-const CLIENT_OPTIONS = new Set(["key", "keyFile", "namespace", "tls", "compression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
+const CLIENT_OPTIONS = new Set(["key", "keyFile", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
 const PUBLISH_OPTIONS = new Set([...PACKET_OPTIONS, ...CALL_OPTIONS]);
 const ITEM_OPTIONS = new Set(["content", ...PACKET_OPTIONS]);
@@ -94,7 +96,8 @@ export class Client {
     if (producer !== undefined && checkText("producer", producer, 128) === "") throw invalid("producer", "is empty: leave it out for a random name");
     this.#window = new Window(checkInteger("window", window, 1), checkInteger("windowBytes", windowBytes, 1));
     this.#compression = new Compression(options, platform);
-    this.#connection = new Connection(new Settings(address, options, platform), platform, timeoutMs);
+    checkFlag("wireCompression", options.wireCompression);
+    this.#connection = new Connection(new Settings(address, options, platform), platform, timeoutMs, options.wireCompression);
     const tracing = configureTracing(options);
     this.#encoder = new Encoder(this.#compression, tracing);
     this.#publisher = new Publisher(this.#connection, this.#window, producer);

@@ -19,9 +19,12 @@ import (
 const (
 	frameResponse = 0
 	frameEnd      = 1
+	frameGzip     = 2 // a response that is compressed with gzip
 	// frameChunkBytes is how much of a frame is written under one deadline.
 	frameChunkBytes = 1 << 20
 )
+
+const framesType = "application/x-waystation-frames"
 
 var errStreamBroken = api.Unavailable("the worker has disconnected, or has stopped reading its stream; open a new one", 100*time.Millisecond)
 
@@ -30,6 +33,7 @@ type frameWriter struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
 	buffers *codec.Pool
+	gzip    *gzipCodec    // nil unless the worker accepts compressed frames
 	grace   time.Duration // the write timeout for each chunk of frameChunkBytes
 	begun   bool          // true once the HTTP status is written
 }
@@ -40,7 +44,7 @@ func (f *frameWriter) Begin(id string, pulseInterval time.Duration) error {
 		f.w.Header().Set(headerPrefix+"Pulse-Ms", strconv.FormatInt(pulseInterval.Milliseconds(), 10))
 	}
 	f.w.Header().Set(headerPrefix+"Stream", id)
-	beginStreaming(f.w, "application/x-waystation-frames")
+	beginStreaming(f.w, framesType)
 	f.begun = true
 	return f.write(frameResponse, &codec.Raw{}) // send an empty frame, because some proxies delay the headers until the body begins
 }
@@ -80,6 +84,13 @@ func (f *frameWriter) write(kind byte, payload *codec.Raw) error {
 		joined := f.join(payload)
 		defer f.buffers.Put(joined)
 		body = *joined
+	}
+	if kind == frameResponse && f.gzip != nil && f.gzip.admits(body) {
+		buffer := f.buffers.Get(len(body))
+		defer f.buffers.Put(buffer)
+		if compressed := f.gzip.compress((*buffer)[:0], body); len(compressed) < len(body) {
+			kind, body = frameGzip, compressed
+		}
 	}
 	err := f.writeChunk(binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(body))))
 	for chunk := range slices.Chunk(body, frameChunkBytes) {

@@ -61,7 +61,8 @@ type Handler struct {
 	rules      access.Rules
 	bodyBudget *api.ByteBudget
 	bodyShares api.Shares[namespace.ID]
-	bodyLine   waitLine                  // webhooks that wait for bodyBudget
+	bodyLine   waitLine // webhooks that wait for bodyBudget
+	gzip       *gzipCodec
 	paths      map[string]*pathEndpoints // keyed by path pattern, in which {} stands for a variable segment
 	profiles   *pathEndpoints            // nil unless the node listens on loopback
 	mcpServer  func() http.Handler       // returns the MCP handler, which is built on the first call
@@ -89,6 +90,7 @@ func New(calls *api.Calls, cfg Config) *Handler {
 		maxBodyPause: maxBodyPause, bodyGracePeriod: bodyGracePeriod, writeGracePeriod: writeGracePeriod, webhookWait: webhookWait,
 	}
 	h.origins = originPolicy{trusted: cfg.TrustedOrigins, ownHosts: []string{hostOf(cfg.Listen), hostOf(cfg.Advertise)}}
+	h.gzip = newGzipCodec()
 	h.mcpServer = sync.OnceValue(h.newMCPServer)
 	h.addRoutes()
 	return h

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
@@ -27,14 +28,42 @@ func isProtobuf(r *http.Request) bool {
 // readProtobuf reads a body in protobuf. If err is nil, the caller owns body, which is from the pool h.calls.Buffers,
 // and must call release exactly once, to return the bytes to the budget.
 func (h *Handler) readProtobuf(w http.ResponseWriter, r *http.Request, field string) (body *[]byte, release func(), err error) {
-	switch {
-	case !isProtobuf(r) && r.Header.Get("Content-Type") != "application/octet-stream": // some generated clients can send only this binary type
-		return nil, nil, refuse.Invalid("Content-Type", "must be "+protobufType+": this call has no JSON form")
-	case r.Header["Content-Encoding"] != nil:
-		return nil, nil, refuse.Invalid("Content-Encoding", "is not supported for a body in protobuf; the field content_encoding says how a packet's content is compressed")
+	if r.Header["Content-Encoding"] != nil {
+		return nil, nil, refuse.Invalid("Content-Encoding", "is not supported here: a body in protobuf may only have gzip, and only at /v1/packets; the field content_encoding says how a packet's content is compressed")
 	}
-	// The limit is twice the largest valid message. An oversized packet then gets its own error, and does not make the whole request fail.
-	limit, size := 2*int64(h.calls.Limits().MessageBytes()), r.ContentLength
+	return h.readEncodedProtobuf(w, r, field)
+}
+
+// readFrame is like readProtobuf, but also accepts a body that is compressed with gzip.
+func (h *Handler) readFrame(w http.ResponseWriter, r *http.Request) (body *[]byte, release func(), err error) {
+	if encoding := r.Header["Content-Encoding"]; len(encoding) != 1 || !strings.EqualFold(encoding[0], "gzip") {
+		return h.readProtobuf(w, r, "packets")
+	}
+	compressed, release, err := h.readEncodedProtobuf(w, r, "packets")
+	if err != nil {
+		return nil, nil, err
+	}
+	defer h.calls.Buffers().Put(compressed)
+	err = h.gzip.expand(*compressed, h.protobufLimit(), "packets", func(size int) []byte {
+		body = h.calls.Buffers().Get(size)
+		return *body
+	})
+	if err != nil {
+		release()
+		return nil, nil, err
+	}
+	return body, release, nil
+}
+
+// protobufLimit is twice the largest valid message, so that an oversized packet is refused individually instead of failing the whole request.
+func (h *Handler) protobufLimit() int64 { return 2 * int64(h.calls.Limits().MessageBytes()) }
+
+// readEncodedProtobuf is like readProtobuf, but ignores Content-Encoding.
+func (h *Handler) readEncodedProtobuf(w http.ResponseWriter, r *http.Request, field string) (body *[]byte, release func(), err error) {
+	if !isProtobuf(r) && r.Header.Get("Content-Type") != "application/octet-stream" { // some generated clients can send only this binary type
+		return nil, nil, refuse.Invalid("Content-Type", "must be "+protobufType+": this call has no JSON form")
+	}
+	limit, size := h.protobufLimit(), r.ContentLength
 	switch release = func() {}; {
 	case size > limit:
 		err = bodyTooLarge(field, limit)
@@ -63,7 +92,7 @@ func (h *Handler) publishFrame(w http.ResponseWriter, r *http.Request) (err erro
 			return err
 		}
 	}
-	body, release, err := h.readProtobuf(w, r, "packets")
+	body, release, err := h.readFrame(w, r)
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,9 @@ func (h *Handler) work(w http.ResponseWriter, r *http.Request, p requestParams) 
 	defer edge.Of(local).CloseWhenLost()()
 	stall := time.Duration(first.GetOpen().GetStallMs()) * time.Millisecond // extends the write timeout, because a stalled worker does not read
 	out := &frameWriter{w: w, control: http.NewResponseController(w), buffers: h.calls.Buffers(), grace: h.writeGracePeriod + stall}
+	if acceptsGzipFrames(r) {
+		out.gzip = h.gzip
+	}
 	if err = h.calls.ServeWork(ctx, first, out); !out.begun {
 		return err
 	}

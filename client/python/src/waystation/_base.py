@@ -39,6 +39,7 @@ class BaseClient:
         tls: bool | TLS | ssl.SSLContext | None = None,
         producer: str | None = None,
         compression: str | None = None,
+        wire_compression: bool | None = None,
         timeout: float | None = 30.0,
         window: int = 4096,
         window_bytes: int = 64 << 20,
@@ -54,6 +55,7 @@ class BaseClient:
         producer: a stable name. After this client's first publish, the cluster refuses packets from earlier processes
             with that name. A forked child process uses a random name instead.
         compression: "gzip" or "zstd". Content of 1 KiB or more is compressed if that saves an eighth of its size.
+        wire_compression: whether packets are compressed while they travel. By default they are, except on loopback.
         timeout: the seconds for which a blocking method retries, or None for no limit.
         window, window_bytes: how many packets, and how many bytes, may wait for their receipts.
         tracing: pass an OpenTelemetry TracerProvider to create spans, or True to use the global provider. The package
@@ -62,6 +64,8 @@ class BaseClient:
         settings = Settings(address, key=key, key_file=key_file, namespace=namespace, tls=tls)
         if compression:
             compressor(compression)
+        if not isinstance(wire_compression, bool | None):
+            raise InvalidArgumentError(f"is {wire_compression!r}: pass True, False or None", field="wire_compression")
         if producer is not None and not 0 < len(producer.encode()) <= 128:
             raise InvalidArgumentError("must have 1 to 128 bytes", field="producer")
         for name, value in (("timeout", timeout), ("window", window), ("window_bytes", window_bytes)):
@@ -72,7 +76,7 @@ class BaseClient:
         self._timeout = timeout
         self._tracing = _load_tracing(tracing) if tracing else None
         self._closed = False
-        self._transports = transports = PerProcess(lambda: Transport(settings))
+        self._transports = transports = PerProcess(lambda: Transport(settings, wire_compression))
         pid = os.getpid()
         self._publishers = PerProcess(
             lambda: Publisher(transports.get(), producer if os.getpid() == pid else None, window, window_bytes, timeout)

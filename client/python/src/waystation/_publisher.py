@@ -15,6 +15,7 @@ The bundles of `publish_many` skip most of these steps at their first try: see _
 from __future__ import annotations
 
 import asyncio
+import functools
 import sys
 import unicodedata
 from collections import Counter, defaultdict, deque
@@ -28,6 +29,7 @@ from ._errors import (
     FencedError,
     InvalidArgumentError,
     OutcomeUnknownError,
+    PermissionDeniedError,
     UnavailableError,
     UnsentError,
     WaystationError,
@@ -314,9 +316,7 @@ class Publisher:
         """Send a frame. Return a PublishResult or a Refusal for each packet, and whether there is a Refusal."""
         headers = ROUTES_HEADERS if self._router.wants_routes(address) else _HEADERS
         try:
-            body = await self._transport.request(
-                address, "POST", "/v1/packets", frame.encode(), headers, timeout=_REQUEST_TIMEOUT
-            )
+            body = await self._post(address, frame.encode(), headers)
         except InvalidArgumentError as error:
             if error.field == "Waystation-Routes":
                 raise UnavailableError(f"the node at {address} is too old for this client: update it") from None
@@ -332,6 +332,16 @@ class Publisher:
         if not _ResultColumns.FromString(body).results.error:
             return response.results, False
         return [_refusal(result.error) if result.HasField("error") else result for result in response.results], True
+
+    async def _post(self, address: str, body: bytes, headers: dict[str, str]) -> bytes:
+        transport = self._transport
+        post = functools.partial(transport.request, address, "POST", "/v1/packets", timeout=_REQUEST_TIMEOUT)
+        if compressed := await transport.compression.compress(address, body):
+            try:
+                return await post(compressed, {**headers, "Content-Encoding": "gzip"})
+            except (InvalidArgumentError, PermissionDeniedError):  # an older node, or a proxy
+                transport.compression.refused(address)
+        return await post(body, headers)
 
 
 def _refusal(error: Any) -> Refusal:

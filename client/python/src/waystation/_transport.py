@@ -30,6 +30,7 @@ from ._errors import (
 from ._http import request_head
 from ._nodes import Node, Nodes
 from ._settings import Settings
+from ._wire_compression import WireCompression
 
 _MAX_IDLE_CONNECTIONS = 16  # the limit applies to each node separately
 _MAX_IDLE_TIME = 30.0  # nodes close an idle connection after two minutes, and proxies often after one minute
@@ -86,8 +87,9 @@ class Stream:
 class Transport:
     """The connections of one client in one process."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, wire_compression: bool | None = None) -> None:
         self.settings = settings
+        self.compression = WireCompression(wire_compression)
         self.addresses = list(settings.addresses)  # the configured addresses, followed by the discovered addresses
         self.closed = False
         self.nodes = Nodes(self.addresses)

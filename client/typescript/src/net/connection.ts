@@ -6,6 +6,7 @@ import { errorFromNetwork, errorFromResponse } from "./failures.js";
 import { Nodes, type NodeState } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses, Transport } from "./platform.js";
 import { isLoopback, type Settings } from "./settings.js";
+import { WireCompression } from "./wire-compression.js";
 
 export interface Request {
   method: "GET" | "POST" | "DELETE";
@@ -53,12 +54,14 @@ export class Connection {
   /** The configured addresses, followed by the discovered addresses. */
   readonly addresses: string[];
   readonly nodes: Nodes;
+  readonly compression: WireCompression;
   private readonly transport: Transport;
   private readonly closing = new AbortController();
   private current = 0;
   private discoverAt = 0;
 
-  constructor(readonly settings: Settings, readonly platform: Platform, readonly timeoutMs: number) {
+  constructor(readonly settings: Settings, readonly platform: Platform, readonly timeoutMs: number, wireCompression?: boolean) {
+    this.compression = new WireCompression(wireCompression, platform.wireGzip);
     this.addresses = [...settings.addresses];
     this.nodes = new Nodes(this.addresses, (address, signal) => this.probe(address, signal));
     this.transport = platform.transport(settings.certificates);

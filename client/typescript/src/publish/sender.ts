@@ -1,5 +1,5 @@
-import { errorOf, messageOf, WaystationError } from "../errors.js";
-import type { Connection } from "../net/connection.js";
+import { errorOf, InvalidArgumentError, messageOf, PermissionDeniedError, WaystationError } from "../errors.js";
+import type { Connection, Request } from "../net/connection.js";
 import { readAnswer, writeFrame, type Receipt } from "../wire/publish.js";
 import type { Refusal } from "../wire/refusal.js";
 import { Writer } from "../wire/writer.js";
@@ -35,7 +35,7 @@ export class Sender {
     const startedAt = performance.now();
     try {
       const headers = this.router.stale ? ASK_FOR_ROUTES : {};
-      const answer = await this.connection.send(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
+      const answer = await this.post(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
       const { results, routes } = readAnswer(answer, frame);
       this.recycle(writer);
       this.unanswered = 0;
@@ -51,6 +51,22 @@ export class Sender {
       const unknown = errorOf("UNKNOWN", error.message);
       return frame.map((entry) => (entry.maybeAccepted && refusal === error && !error.retriable ? unknown : refusal));
     }
+  }
+
+  private async post(address: string, request: Request & { body: Uint8Array }): Promise<Uint8Array> {
+    const { connection } = this;
+    const compressing = connection.compression.compress(address, request.body);
+    const body = compressing && (await compressing);
+    if (body && body.length < request.body.length) {
+      try {
+        return await connection.send(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
+      } catch (error) {
+        // An older node, or a proxy, may refuse the encoding.
+        if (!(error instanceof InvalidArgumentError || error instanceof PermissionDeniedError)) throw error;
+        connection.compression.refused(address);
+      }
+    }
+    return connection.send(address, request);
   }
 
   /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */

@@ -164,7 +164,7 @@ function readRenewResult(reader: Reader): RenewResult {
 }
 
 const HEADER_BYTES = 5;
-const MAX_FRAME_BYTES = 32 << 20;
+export const MAX_FRAME_BYTES = 32 << 20;
 
 /** Splits a stream's body into frames. Each frame has a one-byte type, a four-byte big-endian length, and the payload. */
 export class FrameSplitter {

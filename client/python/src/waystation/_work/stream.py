@@ -13,6 +13,7 @@ from .. import _proto, _runtime
 from .._backoff import RECONNECT_LIMIT, backoff
 from .._errors import NotFoundError, OutcomeUnknownError, UnavailableError, WaystationError, error_from_proto
 from .._transport import Stream, Transport, path_of
+from .._wire_compression import ACCEPT_GZIP_FRAMES, expand_frame
 from .outcomes import Settled
 from .output import NodeOutput
 from .packet import Output, Packet
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("waystation")
 
 _HEADERS = {"Content-Type": _proto.CONTENT_TYPE}
-_RESPONSE_FRAME, _LAST_FRAME = 0, 1
+_RESPONSE_FRAME, _LAST_FRAME, _GZIP_FRAME = 0, 1, 2
 _HEAD_SIZE = 5
 _MAX_FRAME = 32 << 20
 _SILENCE_LIMIT = 12.0  # a healthy node sends a frame at least every 5 s
@@ -143,8 +144,9 @@ class WorkStream:
         with self._session.lock:
             request = self._session.first_request(monotonic())
         path = path_of("/v1/groups/{}/work", self._session.group)
+        headers = _HEADERS | ACCEPT_GZIP_FRAMES if transport.compression.applies_to(address) else _HEADERS
         try:
-            stream = await transport.open(address, "POST", path, request, _HEADERS, timeout=_SILENCE_LIMIT)
+            stream = await transport.open(address, "POST", path, request, headers, timeout=_SILENCE_LIMIT)
         except NotFoundError as error:
             if not error.message.startswith("no such route"):
                 raise
@@ -207,7 +209,9 @@ class WorkStream:
                         return error_from_proto(_proto.Error.FromString(payload))
                     if kind == _LAST_FRAME:
                         return UnavailableError(f"{stream.address} ended the stream")
-                    if kind != _RESPONSE_FRAME:
+                    if kind == _GZIP_FRAME:
+                        payload = expand_frame(payload, _MAX_FRAME)
+                    elif kind != _RESPONSE_FRAME:
                         continue
                     self._on_response(response := Response(payload, self))
                     if response.draining and len(transport.addresses) > 1:
