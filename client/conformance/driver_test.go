@@ -53,6 +53,8 @@ func drive(addresses string, producer []string) error {
 			for _, name := range words[2:] {
 				publish(ctx, c, words[1], name)
 			}
+		case "publish-large":
+			publish(ctx, c, words[1], words[2]+strings.Repeat(" ", 8192))
 		case "work":
 			concurrency, _ := strconv.Atoi(strings.TrimPrefix(words[1], "concurrency="))
 			drain := 30 * time.Second

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/internal/protocol/codec"
 	pb "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -75,7 +76,7 @@ func (n *node) Work(stream pb.Waystation_WorkServer) error {
 	if err != nil {
 		return err
 	}
-	s := n.cluster.openStream(n, first)
+	s := n.cluster.openStream(n, first, codec.CallerAcceptsPacked(stream.Context()))
 	go func() {
 		for {
 			request, err := stream.Recv() // request is nil once the client has closed its side of the stream
@@ -84,7 +85,7 @@ func (n *node) Work(stream pb.Waystation_WorkServer) error {
 			}
 		}
 	}()
-	return statusOf(s.forward(stream.Context(), stream.Send))
+	return statusOf(s.forward(stream.Context(), func(m message) error { return stream.Send(m.packed()) }))
 }
 
 func statusOf(err error) error {
@@ -117,7 +118,7 @@ func (n *node) serveProducer(w http.ResponseWriter, r *http.Request) {
 
 func (n *node) servePublish(w http.ResponseWriter, r *http.Request) {
 	frame := new(pb.PublishStreamRequest)
-	if !readProtobuf(w, r, frame) {
+	if !n.decompress(w, r) || !readProtobuf(w, r, frame) {
 		return
 	}
 	response, err := n.cluster.publish(n, frame, 0)
@@ -137,16 +138,13 @@ func (n *node) serveWork(w http.ResponseWriter, r *http.Request) {
 	if !readProtobuf(w, r, first) {
 		return
 	}
-	s := n.cluster.openStream(n, first)
+	s := n.cluster.openStream(n, first, r.Header.Get("Accept") == acceptGzipFrames)
 	w.Header().Set("Waystation-Stream", strconv.Itoa(s.number))
 	writeFrame := func(kind byte, payload []byte) error {
 		_, err := w.Write(append(binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(payload))), payload...))
 		return errors.Join(err, http.NewResponseController(w).Flush())
 	}
-	err := s.forward(r.Context(), func(response *pb.WorkResponse) error {
-		payload, err := proto.Marshal(response)
-		return errors.Join(err, writeFrame(0, payload))
-	})
+	err := s.forward(r.Context(), func(m message) error { return writeFrame(m.frame()) })
 	if !errors.Is(err, io.EOF) {
 		panic(http.ErrAbortHandler)
 	}

@@ -101,6 +101,10 @@ func play(t *testing.T, d Driver, path string) {
 func (p *player) step(ctx context.Context, line string) error {
 	verb, rest, _ := strings.Cut(line, " ")
 	switch {
+	case verb == "http:" && p.driver.GRPC:
+		return nil
+	case verb == "http:":
+		return p.step(ctx, rest)
 	case verb == "start":
 		return p.start(ctx, parseWords(rest))
 	case verb == "node":

@@ -20,24 +20,31 @@ type workStream struct {
 	number  int // streams are numbered from 1
 	at      *node
 	lease   time.Duration // the lease duration of the last delivery
-	out     chan *pb.WorkResponse
+	out     chan message
 	ended   error // why the out channel was closed: io.EOF or errBroken
+}
+
+// message is a response that waits for its transport.
+type message struct {
+	*pb.WorkResponse
+	compression string // how its packets are compressed: one of the constants in compress.go, or empty
 }
 
 // maxResponses is the size of a stream's response buffer, far more than any script needs. The stream breaks if the buffer overflows.
 const maxResponses = 1024
 
-func (c *cluster) openStream(at *node, first *pb.WorkRequest) *workStream {
+func (c *cluster) openStream(at *node, first *pb.WorkRequest, compresses bool) *workStream {
 	c.mu.Lock()
 	worker := first.GetOpen().GetWorker()
 	if worker == "" || !slices.Contains(c.workers, worker) {
 		c.workers = append(c.workers, worker)
 	}
 	moved := len(c.streams) > 0 && c.streams[len(c.streams)-1].at != at
-	s := &workStream{cluster: c, number: len(c.streams) + 1, at: at, lease: time.Minute, out: make(chan *pb.WorkResponse, maxResponses)}
+	s := &workStream{cluster: c, number: len(c.streams) + 1, at: at, lease: time.Minute, out: make(chan message, maxResponses)}
 	c.streams = append(c.streams, s)
 	s.send(&pb.WorkResponse{Ready: true})
-	c.events.add("open stream=%d workers=%d moved=%t node=%d reports_started=%t", s.number, len(c.workers), moved, at.number, first.GetOpen().GetReportsStarted())
+	c.events.add("open stream=%d workers=%d moved=%t node=%d reports_started=%t growing_leases=%t compression=%t", s.number, len(c.workers), moved, at.number,
+		first.GetOpen().GetReportsStarted(), first.GetOpen().GetLargeLeases() && first.GetOpen().GetGrowingLeases(), compresses)
 	c.mu.Unlock()
 	s.receive(first)
 	return s
@@ -122,6 +129,7 @@ func (s *workStream) step(verb, rest string) error {
 func (s *workStream) deliver(args words) {
 	repo, response := args[0], new(pb.WorkResponse)
 	s.lease = time.Duration(args.number("lease_ms", 600_000)) * time.Millisecond
+	expires := time.Now().Add(s.lease - time.Duration(args.number("age_ms", 0))*time.Millisecond)
 	for _, name := range args[1:] {
 		if strings.Contains(name, "=") {
 			continue
@@ -133,18 +141,20 @@ func (s *workStream) deliver(args words) {
 			Packet:   &pb.CodePacket{RepoId: repo, Content: []byte(name)},
 			Sequence: uint64(slices.Index(s.cluster.sequences[repo], name)) + 1, Attempt: uint32(args.number("attempt", 1)),
 			LeaseToken: args.number("token", 1), LeaseMs: uint32(s.lease.Milliseconds()), Redelivered: args.value("redelivered") == "true",
-			LeaseExpiresAt: timestamppb.New(time.Now().Add(s.lease)), AcceptedAt: timestamppb.Now(),
+			LeaseExpiresAt: timestamppb.New(expires), AcceptedAt: timestamppb.Now(),
 		})
 	}
-	s.send(response)
+	s.sendMessage(message{response, args.value("compression")})
 }
 
-func (s *workStream) send(response *pb.WorkResponse) {
+func (s *workStream) send(response *pb.WorkResponse) { s.sendMessage(message{WorkResponse: response}) }
+
+func (s *workStream) sendMessage(m message) {
 	if len(s.out) == cap(s.out) {
 		s.end(errBroken)
 	}
 	if s.ended == nil {
-		s.out <- response
+		s.out <- m
 	}
 }
 
@@ -156,9 +166,9 @@ func (s *workStream) end(why error) {
 }
 
 // forward passes the responses to a transport until the stream ends, and returns io.EOF for a clean end.
-func (s *workStream) forward(ctx context.Context, write func(*pb.WorkResponse) error) error {
+func (s *workStream) forward(ctx context.Context, write func(message) error) error {
 	for {
-		response, open := new(pb.WorkResponse), true
+		response, open := message{WorkResponse: new(pb.WorkResponse)}, true
 		select {
 		case response, open = <-s.out:
 		case <-time.After(time.Second): // send an empty response as a heartbeat

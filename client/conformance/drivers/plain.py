@@ -38,12 +38,14 @@ def read_commands(commands):
 def main():
     commands = queue.SimpleQueue()
     threading.Thread(target=read_commands, args=[commands], daemon=True).start()
-    relay = Client(ADDRESSES, producer=PRODUCER)  # not closed, to test that queued packets are sent at exit
+    relay = Client(ADDRESSES, producer=PRODUCER, wire_compression=True)  # not closed: the exit must send the queue
     for command in iter(commands.get, None):
         match command:
             case ["publish", repo, *names]:
                 for name in names:
                     relay.publish_nowait(repo, name).add_done_callback(partial(report_receipt, name))
+            case ["publish-large", repo, name]:
+                relay.publish_nowait(repo, name + " " * 8192).add_done_callback(partial(report_receipt, name))
             case ["work", option, *impatient]:
                 count = int(option.removeprefix("concurrency="))
                 relay.work("workers", handle, concurrency=count, credit=16, drain_timeout=0.1 if impatient else 30)

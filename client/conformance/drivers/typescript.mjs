@@ -8,7 +8,7 @@ const require = createRequire(import.meta.resolve("../../typescript/package.json
 const { Client, Dead, HoldGroup, Retry } = require("waystation");
 
 const [addresses, producer] = process.argv.slice(2);
-const relay = new Client(addresses, { producer }); // never closed: the program's end must send the queue
+const relay = new Client(addresses, { producer, wireCompression: true }); // never closed: the program's end must send the queue
 const outcomes = new Map(); // for each running handler, by the packet's name
 const failures = {
   error: new Error("scripted"),
@@ -36,9 +36,9 @@ async function handle(packet) {
 
 for await (const line of createInterface({ input: process.stdin })) {
   const [command, first, ...rest] = line.split(" ");
-  if (command === "publish") {
+  if (command === "publish" || command === "publish-large") {
     for (const name of rest) {
-      relay.publish(first, name).then(
+      relay.publish(first, command === "publish" ? name : name + " ".repeat(8192)).then(
         (receipt) => report(`receipt ${name} sequence=${receipt.sequence}`),
         (error) => report(`failed ${name} code=${error.code}`),
       );

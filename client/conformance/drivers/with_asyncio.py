@@ -27,13 +27,16 @@ async def work(relay, concurrency, drain_timeout):
 
 
 async def main():
-    async with AsyncClient(ADDRESSES, producer=PRODUCER) as relay, asyncio.TaskGroup() as tasks:
+    async with AsyncClient(ADDRESSES, producer=PRODUCER, wire_compression=True) as relay, asyncio.TaskGroup() as tasks:
         while line := await asyncio.to_thread(sys.stdin.readline):
             match line.split():
                 case ["publish", repo, *names]:
                     for name in names:
                         pending = await relay.publish_nowait(repo, name)
                         pending.add_done_callback(partial(report_receipt, name))
+                case ["publish-large", repo, name]:
+                    pending = await relay.publish_nowait(repo, name + " " * 8192)
+                    pending.add_done_callback(partial(report_receipt, name))
                 case ["work", option, *impatient]:
                     tasks.create_task(work(relay, int(option.removeprefix("concurrency=")), 0.1 if impatient else 30))
                 case ["finish", name, how]:

@@ -3,6 +3,7 @@ package server_test
 import (
 	"bytes"
 	"cmp"
+	"compress/gzip"
 	"context"
 	"encoding/binary"
 	"io"
@@ -43,17 +44,19 @@ type splitWorker struct {
 	keyHolder
 	path string // the URL path of the work stream
 	body io.ReadCloser
+
+	lastKind byte // the type of the latest frame
 }
 
-// openSplit opens a work stream over HTTP. The argument holds the JSON fields of the WorkOpen message.
-func (h keyHolder) openSplit(fields string) *splitWorker {
+// openSplit opens a work stream over HTTP. The first argument holds the JSON fields of the WorkOpen message.
+func (h keyHolder) openSplit(fields string, headers ...string) *splitWorker {
 	h.t.Helper()
 	first := new(waystationv1.WorkRequest)
 	testkit.NoError(h.t, protojson.Unmarshal([]byte(`{"open":{`+fields+`}}`), first))
 	ctx, cancel := context.WithTimeout(h.t.Context(), 2*time.Minute)
 	h.t.Cleanup(cancel)
 	req := testkit.Must(http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.n.Addresses.HTTP+"/v1/groups/ci/work", bytes.NewReader(testkit.Must(proto.Marshal(first)))))
-	for headers := h.headers("Content-Type", protobufType); len(headers) > 0; headers = headers[2:] {
+	for headers := h.headers(append(headers, "Content-Type", protobufType)...); len(headers) > 0; headers = headers[2:] {
 		req.Header.Set(headers[0], headers[1])
 	}
 	var resp *http.Response
@@ -88,6 +91,9 @@ func (w *splitWorker) frame() (*waystationv1.WorkResponse, *waystationv1.Error) 
 	payload := make([]byte, binary.BigEndian.Uint32(head[1:]))
 	_, err = io.ReadFull(w.body, payload)
 	testkit.NoError(w.t, err)
+	if w.lastKind = head[0]; head[0] == 2 {
+		payload = testkit.Must(io.ReadAll(testkit.Must(gzip.NewReader(bytes.NewReader(payload)))))
+	}
 	if head[0] == 1 {
 		end := new(waystationv1.Error)
 		testkit.NoError(w.t, proto.Unmarshal(payload, end))

@@ -4,6 +4,7 @@ import os
 import signal
 import threading
 import time
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -219,3 +220,14 @@ def test_slow_start_begins_with_one_packet(queue):
     queue.start(lambda packet: packets.append(packet) or packet.wait_cancelled(), concurrency=8, slow_start=True)
     queue.until(lambda: packets)
     assert len(queue.pull()) == 9
+
+
+@pytest.mark.parametrize("options", [{}, {"credit": 1000}])
+def test_the_lease_of_a_busy_repository_grows(queue, options):
+    queue.send("r", *map(str, range(3000)))
+    seen = []
+    worker = queue.start(lambda packet: seen.append((packet.sequence, packet.lease_token)), **options)
+    queue.until(lambda: len(seen) >= 3000)
+    worker.stop()
+    assert [sequence for sequence, _ in seen] == list(range(1, 3001))
+    assert max(Counter(token for _, token in seen).values()) > 32

@@ -39,12 +39,12 @@ def test_each_packet_gets_its_own_content_and_a_damaged_one_gets_none(verifies):
 
 def test_a_field_that_only_some_deliveries_have_stays_with_them():
     deliveries = [{**delivery(repo, 1), "lease_expires_at": {"seconds": 9, "nanos": 5 * 10**8}} for repo in "abc"]
-    assert response(deliveries=deliveries).expiry == 9.5
+    assert [grant.expiry for grant in response(deliveries=deliveries).grants] == [9.5] * 3
     deliveries[0]["lease_expires_at"]["nanos"] = 0
     deliveries[1]["suspect"] = deliveries[2]["redelivered"] = True
     decoded = response(deliveries=deliveries)
     assert [(grant.suspect, grant.redelivered) for grant in decoded.grants] == [(0, 0), (1, 0), (0, 1)]
-    assert decoded.expiry == 9
+    assert [grant.expiry for grant in decoded.grants] == [9, 9.5, 9.5]
 
 
 class Idle(Session):
@@ -119,3 +119,13 @@ def test_an_old_renewal_does_not_confirm_a_late_delivery():
     assert session.pop_runnable(100) is None
     session.on_response(renewed, 100)
     assert session.pop_runnable(100)
+
+
+def test_packets_that_join_an_old_lease_wait_for_a_renewal_even_beside_a_new_lease():
+    session = Idle(StreamOptions("g"))
+    new, old = ({"lease_expires_at": {"seconds": seconds}} for seconds in (130, 101))
+    session.on_response(response(deliveries=[delivery("new", 1) | new, delivery("old", 1) | old]), 100)
+    assert session.pop_runnable(100).repo == "new"
+    assert session.pop_runnable(100) is None
+    renewals = _proto.WorkRequest.FromString(session.next_request(100)).renewals
+    assert [renewal.repo_id for renewal in renewals] == ["old"]

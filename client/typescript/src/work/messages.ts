@@ -72,7 +72,7 @@ export class WorkRequestWriter {
     w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
     w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, config.existingGroup);
     w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-    w.uint(38, config.timeLimitMs).bool(46, true).end(start);
+    w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).end(start);
   }
 
   settle(s: Settlement): void {

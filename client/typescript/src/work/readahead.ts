@@ -81,12 +81,11 @@ export class ReadAhead {
   }
 }
 
-/**
- * Returns how many deliveries count against the worker's limit. Deliveries marked `extra` do not count, and always come first in the list.
- */
+/** Counts the deliveries that use credit. The extra packets of a large lease use none. */
 function creditUsed(deliveries: Delivery[]): number {
-  const first = deliveries.findIndex((delivery) => !delivery.extra);
-  return first < 0 ? 0 : deliveries.length - first;
+  let used = 0;
+  for (const { extra } of deliveries) if (!extra) used++;
+  return used;
 }
 
 /**

@@ -17,6 +17,20 @@ const LEASE_MS = 2000;
 describe("a worker's leases", () => {
   const newGroup = groups({ ownCluster: true });
 
+  it("grow for a busy repository", LIMIT, async () => {
+    const g = await newGroup();
+    const numbers = Array.from({ length: 3000 }, (_, i) => String(i));
+    await g.client.publishBatch(g.repo("a"), numbers);
+    const seen: string[] = [];
+    const sizes = new Map<number, number>();
+    await g.client.work(g.name, ({ text, leaseToken }) => {
+      seen.push(text);
+      sizes.set(leaseToken, (sizes.get(leaseToken) ?? 0) + 1);
+    }, g.until(numbers.length, { concurrency: 8 }));
+    assert.deepEqual(seen, numbers);
+    assert.ok(Math.max(...sizes.values()) > 32, [...sizes.values()].join());
+  });
+
   it("last while a handler blocks the event loop, and while it waits", LIMIT, async () => {
     const g = await newGroup();
     await g.publish("a", "slow", "next");

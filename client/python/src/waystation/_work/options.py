@@ -89,6 +89,7 @@ class StreamOptions:
     group: str
     lease: float | None = None
     max_batch: int = 0
+    large_leases: bool = False  # whether a busy repository's lease may exceed `max_batch`, and grow
     concurrency: int = 0  # the number of packets that run at once, or 0 if unknown
     stall: float = 3600.0  # how long the node renews the leases of a busy worker
     existing_group: bool = False
@@ -111,6 +112,7 @@ class StreamOptions:
             "name": self.name or worker,
             "worker": worker,
             "large_messages": True,
+            "growing_leases": self.large_leases,
             "heartbeat_ms": round(HEARTBEAT * 1000),
         }
         values["lease_ms"] = round((values.pop("lease") or 0) * 1000)

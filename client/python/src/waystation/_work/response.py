@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from .. import _proto
@@ -27,6 +27,7 @@ class Grant(NamedTuple):
 
     packets: list[Packet]
     lease_ms: int
+    expiry: float  # when the lease ends by the node's clock, or 0
     suspect: bool = False
     redelivered: bool = False
 
@@ -44,8 +45,6 @@ class Response:
         """A repository, sequences, and the SettlementResult if it may say more than that they are settled."""
         self.grants = self._grants(columns.deliveries)
         self.packet_size = len(payload) / (len(columns.deliveries.sequence) or 1)
-        self.expiry = self._expiry(columns.deliveries)
-        """When the first grant's lease ends by the node's clock, or 0."""
 
     def _answers(self, columns: Any) -> Iterator[tuple[str, list[int], Any]]:
         repos, sequences = columns.repo_id[:], columns.sequence[:]
@@ -61,10 +60,11 @@ class Response:
         contents, source = self._contents(columns.packet, len(repos)), itertools.repeat(self._source)
         packets = list(map(Packet, source, itertools.count(), repos, sequences, tokens, contents))
         runs, leases = _runs(zip(repos, tokens, strict=True)), columns.lease_ms
+        expiry = self._expiries(columns)
         if len(leases) == len(packets) and not columns.suspect and not columns.redelivered:
-            return [Grant(packets[run], leases[run.start]) for run in runs]
+            return [Grant(packets[run], leases[run.start], expiry(run.start)) for run in runs]
         firsts = ((run, packets[run.start]._delivery) for run in runs)
-        return [Grant(packets[run], first.lease_ms, first.suspect, first.redelivered) for run, first in firsts]
+        return [Grant(packets[run], d.lease_ms, expiry(run.start), d.suspect, d.redelivered) for run, d in firsts]
 
     def _contents(self, columns: Any, count: int) -> list[bytes | None]:
         """Return the verified contents. An element is None if `Packet._unpack` must process that content later."""
@@ -78,13 +78,12 @@ class Response:
         checked = itertools.compress(zip(contents, crcs[:], strict=True), contents)
         return contents if all_match(checked) else [None] * count
 
-    def _expiry(self, columns: Any) -> float:
-        expiry = columns.lease_expires_at
-        if not expiry.seconds:
-            return 0.0
-        if len(expiry.seconds) == len(expiry.nanos) == len(columns.sequence):
-            return float(expiry.seconds[0] + expiry.nanos[0] / 1e9)
-        return float(self._source.message.deliveries[0].lease_expires_at.ToNanoseconds() / 1e9)
+    def _expiries(self, columns: Any) -> Callable[[int], float]:
+        """Return a function that maps a delivery's index to the end of its lease."""
+        seconds, nanos = columns.lease_expires_at.seconds, columns.lease_expires_at.nanos
+        if len(seconds) == len(nanos) == len(columns.sequence):
+            return lambda at: seconds[at] + nanos[at] / 1e9
+        return lambda at: self._source.message.deliveries[at].lease_expires_at.ToNanoseconds() / 1e9
 
 
 def _small_content(message: Any) -> bytes | None:

@@ -30,6 +30,7 @@ _DEFAULT_CREDIT = 4096
 _MAX_HELD_BYTES = 64 << 20
 _CALLS_PER_TURN = 32  # after this many consecutive calls, a lane yields to the other lanes
 _ORDINARY_LEASE = 4  # how many packets a slow handler finishes before the rest of its lease is released
+_DEFAULT_BATCH = 32  # a group's default for the packets of a lease
 _HOLD_SPREAD_TIME = 0.25  # packets may still be granted for this long after a HoldGroup
 _KILL_TIME = 2.0  # how long after the time limit a retry waits, so that a process slot can first kill its handler
 
@@ -65,7 +66,8 @@ class Scheduler(Session):
         self._draining_since = math.inf
         self._across = form if isinstance(form, Across) else None
         self._per_lane = form.size if type(form) is Batch else 1
-        self._releases_rest = not stream.max_batch
+        ordinary = min(stream.max_batch, _DEFAULT_BATCH) or _ORDINARY_LEASE
+        self._release_after = ordinary if stream.large_leases else math.inf  # in finished packets of a lease
         self._max_credit = options.get("credit") or max(_DEFAULT_CREDIT, 2 * self.concurrency * form.size)
         self._read_ahead = ReadAhead(self.concurrency, form.size, bool(options.get("credit")))
         self._slow_start = SlowStart() if options.get("slow_start") else None
@@ -175,7 +177,7 @@ class Scheduler(Session):
         packets: list[Packet] = []
         while lane := self.pop_runnable(now):
             if lane.granted_at < self._held_until or (
-                lane.handler_time > _MAX_SLOT_WAIT and lane.handled >= _ORDINARY_LEASE and self._releases_rest
+                lane.handler_time > _MAX_SLOT_WAIT and lane.handled >= self._release_after
             ):
                 self.ledger.release(lane)
                 self.notify_sender()

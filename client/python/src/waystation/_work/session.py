@@ -28,6 +28,7 @@ log = logging.getLogger("waystation")
 _MAX_REQUEST_BYTES = 1 << 20  # a soft limit: the last settlement of a request may exceed it
 _ENTRY_BYTES = 128  # the assumed size of an entry, chosen so that a request has at most half the entries a node allows
 _TICK = 0.1
+_MAX_CLOCK_DRIFT = 0.01  # how fast the estimated offset of the node's clock may rise, in seconds per second
 _RENEWAL_PATIENCE = 2.5  # how long renewals may be refused before another node is tried; longer than an election
 
 
@@ -69,6 +70,7 @@ class Session:
         self._last_sent = 0.0
         self._offline: float | None = 0.0  # seconds without a stream, or None while connected
         self._clock_offset = math.inf
+        self._clock_read_at = 0.0
 
     def credit(self) -> int:
         """Return how many packets the worker wants to hold."""
@@ -121,9 +123,8 @@ class Session:
         if response.grants and not self._released:
             self.returnable, self.last_active = response.returnable, now
             self.packet_size = max(response.packet_size, self.packet_size * 0.9)
-            age = self._age(response, now)
             for grant in response.grants:
-                self._on_grant(grant, age, now)
+                self._on_grant(grant, self._age(grant, now), now)
         self._return_unwanted(now)
         self.offer(now)
         return reports
@@ -154,13 +155,17 @@ class Session:
                 queue.append(packet)
         self.schedule(lane, now)
 
-    def _age(self, response: Response, now: float) -> float:
-        """Estimate a delivery's time in transit, relative to the fastest delivery so far."""
-        if not response.expiry:
+    def _age(self, grant: Grant, now: float) -> float:
+        """Estimate the time since a lease began or was renewed, relative to the fastest delivery so far.
+
+        Each grant has its own age, because packets that are added to a lease do not move its deadline.
+        """
+        if not grant.expiry:
             return 0.0
-        offset = now - (response.expiry - response.grants[0].lease_ms / 1000)
+        offset = now - (grant.expiry - grant.lease_ms / 1000)
         # Keep the smallest clock difference seen, but let it rise slowly, in case the node's clock was set back.
-        self._clock_offset = min(offset, self._clock_offset + 0.001)
+        rise = min((now - self._clock_read_at) * _MAX_CLOCK_DRIFT, 0.001)
+        self._clock_offset, self._clock_read_at = min(offset, self._clock_offset + rise), now
         return offset - self._clock_offset
 
     def schedule(self, lane: Lane, now: float) -> None:

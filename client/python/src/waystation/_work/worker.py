@@ -191,6 +191,7 @@ class Worker:
 
 def _stream_options(group: str, form: Single, options: WorkOptions) -> StreamOptions:
     concurrency, max_batch = options.get("concurrency") or 1, options.get("max_batch") or 0
+    large = not max_batch and not isinstance(form, Batch)
     if isinstance(form, Batch):
         # `work_across` defaults to one packet per lease, because its batches need many different repositories.
         max_batch = max_batch or (1 if isinstance(form, Across) else form.size)
@@ -198,4 +199,6 @@ def _stream_options(group: str, form: Single, options: WorkOptions) -> StreamOpt
         max_batch = max(credit // concurrency, 1)  # divide the credit, so that each handler can get a repository
     declared: dict[str, Any] = {name: value for name, value in options.items() if name in _DECLARED and value}
     stall = options.get("time_limit", 3600.0) or math.inf
-    return StreamOptions(group, max_batch=max_batch, concurrency=concurrency * form.size, stall=stall, **declared)
+    return StreamOptions(
+        group, max_batch=max_batch, large_leases=large, concurrency=concurrency * form.size, stall=stall, **declared
+    )

@@ -22,7 +22,8 @@ from ._shortcut import Shortcut
 _SLOW_UPLOAD = 256 << 10  # the timeout for a large packet assumes this upload rate, in bytes per second
 _DAY = 86400.0
 _TLS_FILES = ("tls_ca", "tls_cert", "tls_key")
-_CLIENT_OPTIONS = ("key", "key_file", "namespace", "tls", *_TLS_FILES)
+_CLIENT_OPTIONS = ("key", "key_file", "namespace", "tls", *_TLS_FILES, "wire_compression")
+_FLAGS = ("tls", "wire_compression")
 _SSL_OPTIONS = dict(zip(("ca_certs", "certfile", "keyfile"), _TLS_FILES, strict=True))
 # Options that kombu handles itself, or that apply only to other brokers.
 _IGNORED_OPTIONS = re.compile(
@@ -143,7 +144,7 @@ def _parse_url(url: str, settings: dict[str, Any]) -> str:
         if name not in _CLIENT_OPTIONS:
             known = ", ".join(_CLIENT_OPTIONS)
             raise UnsupportedError(f"Waystation does not support the URL parameter {name!r}: it has {known}")
-        settings[name] = {"true": True, "false": False}.get(value.lower(), value) if name == "tls" else value
+        settings[name] = {"true": True, "false": False}.get(value.lower(), value) if name in _FLAGS else value
     return addresses
 
 
