@@ -18,9 +18,9 @@ export class Reader {
   private wireType = 0;
 
   constructor(
-    private readonly buffer: Uint8Array,
-    private position = 0,
-    private readonly end = buffer.length,
+    readonly buffer: Uint8Array,
+    public position = 0,
+    public end = buffer.length,
   ) {}
 
   /** Returns the number of the next field, or 0 at the end of the message. */
@@ -77,9 +77,17 @@ export class Reader {
     return new Reader(this.buffer, start, this.position);
   }
 
-  /** Returns an independent reader that starts at the current offset. */
-  fork(): Reader {
-    return new Reader(this.buffer, this.position, this.end);
+  /** Restricts this reader to a nested message, which is cheaper than `message`. Read all its fields, and then pass the result to `leave`. */
+  enter(): number {
+    const outerEnd = this.end;
+    const start = this.delimited();
+    this.end = this.position;
+    this.position = start;
+    return outerEnd;
+  }
+
+  leave(outerEnd: number): void {
+    this.end = outerEnd;
   }
 
   /** Reads one entry of a `map<string, string>` into `pairs`. */
@@ -125,7 +133,22 @@ export class Reader {
     return Number(BigInt.asIntN(64, bits));
   }
 
+  /** Reads numbers below 2^28 with integer arithmetic, which is several times faster than `longVarint`. */
   private varint(): number {
+    const { buffer, end } = this;
+    let value = 0;
+    for (let at = this.position, shift = 0; at < end && shift < 28; shift += 7) {
+      const byte = buffer[at++]!;
+      value |= (byte & 0x7f) << shift;
+      if (byte < 0x80) {
+        this.position = at;
+        return value;
+      }
+    }
+    return this.longVarint();
+  }
+
+  private longVarint(): number {
     let value = 0;
     for (let scale = 1; this.position < this.end && scale <= 2 ** 63; scale *= 0x80) {
       const byte = this.buffer[this.position++]!;
@@ -136,7 +159,7 @@ export class Reader {
   }
 
   /** Skips a length-delimited field, and returns the offset at which its value starts. */
-  private delimited(): number {
+  delimited(): number {
     this.expect(2);
     return this.advance(this.varint());
   }

@@ -2,7 +2,7 @@ import { checkInteger, checkOptions } from "../check.js";
 import { errorOf, invalid, WaystationError } from "../errors.js";
 import { crc32c } from "../wire/crc32c.js";
 import { type Content, type ContentEncoding, PACKET_OPTIONS, type Priority, readPacket, type WirePacket, writePacket } from "../wire/packet.js";
-import { decodeText, malformed, type Reader } from "../wire/reader.js";
+import { decodeText, malformed, Reader } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
 import type { WorkContext } from "./options.js";
 import { Retry } from "./outcomes.js";
@@ -31,8 +31,6 @@ export class Delivery implements BatchPacket, Limited {
   supersededMetadata: Record<string, string> = NO_PAIRS;
 
   leaseMs = 0;
-  /** When the lease expires, according to the node's clock. */
-  leaseExpiresAt = 0;
   redelivered = false;
   /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
   extra = false;
@@ -44,27 +42,36 @@ export class Delivery implements BatchPacket, Limited {
 
   // These fields are private, so that printing or serialising a packet does not reveal the client's key or follow a reference cycle.
   readonly #context: WorkContext;
-  /** The encoded packet. It is decoded only when the handler needs it, so that waiting packets cause less garbage collection work. */
-  readonly #encoded: Reader;
+  // The encoded delivery. Most of its fields are decoded only when they are read, so that waiting packets cause less garbage collection work.
+  readonly #buffer: Uint8Array;
+  readonly #start: number;
+  readonly #end: number;
+  #contentStart = 0;
+  #contentEnd = 0;
+  /** The content's checksum as a signed number, which the engine stores without an allocation. */
+  #crc32c: number | undefined;
+  #compressed = false;
   #decoded: WirePacket | undefined;
   #call: CallState | undefined;
   #output: OutputWriter | undefined;
-  #acceptedAtMs = 0;
   #firstSequence = 0;
   #prepared = false;
 
   constructor(reader: Reader, repoGuess: string, context: WorkContext) {
-    let packet: Reader | undefined;
+    const outerEnd = reader.enter();
+    this.#context = context;
+    this.#buffer = reader.buffer;
+    this.#start = reader.position;
+    this.#end = reader.end;
+    let repo: string | undefined;
     for (let field; (field = reader.next()); ) {
       switch (field) {
-        case 1: packet = reader.message(); break;
+        case 1: repo = this.#scanPacket(reader, repoGuess); break;
         case 2: this.sequence = reader.uint(); break;
         case 3: this.attempt = reader.uint(); break;
         case 4: this.leaseToken = reader.uint(); break;
         case 5: this.leaseMs = reader.uint(); break;
-        case 6: this.leaseExpiresAt = reader.time(); break;
         case 7: this.redelivered = reader.bool(); break;
-        case 8: this.#acceptedAtMs = reader.time(); break;
         case 9: this.redriveOf = reader.uint(); break;
         case 10: this.suspect = reader.bool(); break;
         case 11: this.#firstSequence = reader.uint(); break;
@@ -77,16 +84,44 @@ export class Delivery implements BatchPacket, Limited {
         default: reader.skip();
       }
     }
-    if (packet === undefined) throw malformed("a delivery has no packet");
-    this.#encoded = packet;
-    this.#context = context;
-    this.repo = readRepo(packet.fork(), repoGuess);
+    reader.leave(outerEnd);
+    if (repo === undefined) throw malformed("a delivery has no packet");
+    this.repo = repo;
+  }
+
+  /** Notes the fields of the packet that `prepare` needs, and returns the packet's repository. */
+  #scanPacket(reader: Reader, repoGuess: string): string {
+    const outerEnd = reader.enter();
+    let repo = "";
+    for (let field; (field = reader.next()); ) {
+      switch (field) {
+        case 1: repo = reader.string(repoGuess); break;
+        case 2:
+          this.#contentStart = reader.delimited();
+          this.#contentEnd = reader.position;
+          break;
+        case 7: this.#compressed = reader.bool(); break;
+        case 13: this.#crc32c = reader.fixed32() | 0; break;
+        default: reader.skip();
+      }
+    }
+    reader.leave(outerEnd);
+    return repo;
+  }
+
+  /** Returns a reader that is at the value of one of the delivery's fields, or undefined if that field is absent. */
+  #find(wanted: number): Reader | undefined {
+    const reader = new Reader(this.#buffer, this.#start, this.#end);
+    for (let field; (field = reader.next()); reader.skip()) if (field === wanted) return reader;
+    return undefined;
   }
 
   get #wire(): WirePacket {
-    return (this.#decoded ??= readPacket(this.#encoded.fork(), this.repo));
+    return (this.#decoded ??= readPacket(this.#find(1)!.message(), this.repo));
   }
 
+  /** When the lease expires, according to the node's clock. */
+  get leaseExpiresAt(): number { return this.#find(6)?.time() ?? 0; }
   get baseRepo(): string { return this.repo.replace(UNORDERED_SUFFIX, ""); }
   get key(): string { return `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`; }
   get text(): string { return decodeText(this.content); }
@@ -96,7 +131,7 @@ export class Delivery implements BatchPacket, Limited {
   get priority(): Priority { return this.#wire.priority; }
   get traceparent(): string { return this.#wire.traceparent; }
   get createdAt(): Date | undefined { return this.#wire.createdAtMs === 0 ? undefined : new Date(this.#wire.createdAtMs); }
-  get acceptedAt(): Date { return new Date(this.#acceptedAtMs); }
+  get acceptedAt(): Date { return new Date(this.#find(8)?.time() ?? 0); }
   get cost(): number { return this.#wire.cost || 1; }
   get depth(): number { return this.#wire.depth; }
   get signal(): AbortSignal { return this.#call!.signal; }
@@ -142,17 +177,21 @@ export class Delivery implements BatchPacket, Limited {
   /** Verifies and decompresses the content. It returns a promise only if the codec is asynchronous. */
   prepare(): Promise<void> | undefined {
     if (this.#prepared) return undefined;
-    const { content, contentEncoding, crc32c: expected } = this.#wire;
-    if (expected !== undefined && this.#context.config.verifyChecksums !== false && crc32c(content) !== expected) {
+    const { buffer, byteOffset } = this.#buffer;
+    const content = new Uint8Array(buffer, byteOffset + this.#contentStart, this.#contentEnd - this.#contentStart);
+    if (this.#crc32c !== undefined && this.#context.config.verifyChecksums !== false && (crc32c(content) | 0) !== this.#crc32c) {
       throw errorOf("INTERNAL", "the content does not match its crc32c: it was damaged on its way");
     }
     this.content = content;
-    if (contentEncoding === "identity") return undefined;
+    return this.#compressed ? this.#expand() : undefined;
+  }
+
+  #expand(): Promise<void> | undefined {
     const keep = (decoded: Uint8Array): void => {
       this.content = decoded;
       this.#prepared = true;
     };
-    const decoded = this.#decompress(content, contentEncoding);
+    const decoded = this.#decompress(this.content, this.#wire.contentEncoding);
     if ("then" in decoded) return decoded.then(keep);
     keep(decoded);
     return undefined;
@@ -179,13 +218,4 @@ export class Delivery implements BatchPacket, Limited {
   flushOutput(): Promise<void> | undefined {
     return this.#output?.flush();
   }
-}
-
-function readRepo(packet: Reader, guess: string): string {
-  let repo = "";
-  for (let field; (field = packet.next()); ) {
-    if (field === 1) repo = packet.string(guess);
-    else packet.skip();
-  }
-  return repo;
 }

@@ -122,11 +122,11 @@ export function readWorkResponse(payload: Uint8Array, context: WorkContext): Wor
   let repo = ""; // the previous delivery's repository, which the next delivery usually shares
   for (let field; (field = reader.next()); ) {
     if (field === 1) {
-      const delivery = new Delivery(reader.message(), repo, context);
+      const delivery = new Delivery(reader, repo, context);
       r.deliveries.push(delivery);
       repo = delivery.repo;
     } else if (field === 2) {
-      const result = readSettlementResult(reader.message(), repo);
+      const result = readSettlementResult(reader, repo);
       r.settlements.push(result);
       repo = result.repo;
     } else if (field === 3) r.renewals.push(readRenewResult(reader.message()));
@@ -141,6 +141,7 @@ export function readWorkResponse(payload: Uint8Array, context: WorkContext): Wor
 
 function readSettlementResult(reader: Reader, repoGuess: string): SettlementResult {
   const result: SettlementResult = { repo: "", sequence: 0, error: undefined, dead: false };
+  const outerEnd = reader.enter();
   for (let field; (field = reader.next()); ) {
     if (field === 1) result.repo = reader.string(repoGuess);
     else if (field === 2) result.sequence = reader.uint();
@@ -148,6 +149,7 @@ function readSettlementResult(reader: Reader, repoGuess: string): SettlementResu
     else if (field === 4) result.dead = reader.bool();
     else reader.skip();
   }
+  reader.leave(outerEnd);
   return result;
 }
 

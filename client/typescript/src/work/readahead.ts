@@ -97,8 +97,9 @@ export class NodeClock {
   private behindMs = 0;
 
   ageMs(delivery: Delivery, wallClock: number): number {
-    if (delivery.leaseExpiresAt === 0) return 0;
-    const apart = wallClock - (delivery.leaseExpiresAt - delivery.leaseMs);
+    const { leaseExpiresAt, leaseMs } = delivery;
+    if (leaseExpiresAt === 0) return 0;
+    const apart = wallClock - (leaseExpiresAt - leaseMs);
     this.behindMs = Math.min(this.behindMs, apart);
     return apart - this.behindMs;
   }
