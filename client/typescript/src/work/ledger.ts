@@ -112,7 +112,8 @@ export class Ledger {
 
   private beginGrant(lane: Lane, delivery: Delivery, now: number, ageMs: number): void {
     if (delivery.leaseToken > lane.token) {
-      this.abort(lane, new LeaseLost("the node has granted a newer lease"));
+      // An error records a stack trace, which costs more than handling several packets. So create it only if a handler runs.
+      if (lane.call !== undefined) this.abort(lane, new LeaseLost("the node has granted a newer lease"));
       lane.queue.length = 0;
       lane.token = delivery.leaseToken;
       lane.failed = false;
