@@ -1,4 +1,4 @@
-"""Compresses whole messages with gzip while they travel to or from a node. Handlers and the stored packets never see it.
+"""Compresses whole messages with gzip while they travel. Handlers and the stored packets never see it.
 
 A client cannot know whether a node, or a proxy in front of it, accepts compressed requests. So it tries. A refused
 request has stored nothing, and is sent again uncompressed.
