@@ -112,7 +112,10 @@ export class Delivery implements BatchPacket, Limited {
   /** Returns a reader that is at the value of one of the delivery's fields, or undefined if that field is absent. */
   #find(wanted: number): Reader | undefined {
     const reader = new Reader(this.#buffer, this.#start, this.#end);
-    for (let field; (field = reader.next()); reader.skip()) if (field === wanted) return reader;
+    for (let field; (field = reader.next()); ) {
+      if (field === wanted) return reader;
+      reader.skip();
+    }
     return undefined;
   }
 

@@ -17,7 +17,7 @@ const compresses = (compression: WireCompression, address = FAR, body: Uint8Arra
 test("only large text for another machine is compressed by default", () => {
   assert.ok(compresses(create()));
   assert.ok(!compresses(create(), FAR, TEXT.subarray(0, 1000)));
-  assert.ok(!compresses(create(), FAR, Uint8Array.from({ length: 10_000 }, (_, i) => i)));
+  assert.ok(!compresses(create(), FAR, Uint8Array.from({ length: 9600 }, (_, i) => i)));
   assert.ok(!compresses(create(), NEAR));
   assert.ok(compresses(create(true), NEAR));
   assert.ok(!compresses(create(false)));
