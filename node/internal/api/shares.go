@@ -2,7 +2,7 @@ package api
 
 import "sync"
 
-// One tenant may use at most 1/TeamShare of a node's buffers. A tenant is a namespace that has limits, or the address of a client without a
+// TeamShare caps one tenant at 1/TeamShare of a node's buffers. A tenant is a namespace that has limits, or the address of a client without a
 // key. Without this cap, one tenant's slow requests could fill the buffers without exceeding any of its limits.
 const TeamShare = 4
 
