@@ -23,6 +23,8 @@ export interface ClientOptions extends AccessOptions, CompressionOptions, Tracin
     window?: number | undefined;
     /** How many bytes of content may wait for receipts before the client counts as full. Default: 64 MiB. */
     windowBytes?: number | undefined;
+    /** Whether packets are compressed while they travel. By default they are, except on loopback. A bundle for the web ignores this option. */
+    wireCompression?: boolean | undefined;
 }
 export interface PublishOptions extends PacketOptions, CallOptions {
 }

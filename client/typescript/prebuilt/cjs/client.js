@@ -21,7 +21,7 @@ const tracing_js_1 = require("./tracing/tracing.js");
 const bytes_js_1 = require("./wire/bytes.js");
 const packet_js_1 = require("./wire/packet.js");
 const work_js_1 = require("./work/work.js");
-const CLIENT_OPTIONS = new Set(["key", "keyFile", "namespace", "tls", "compression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
+const CLIENT_OPTIONS = new Set(["key", "keyFile", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
 const PUBLISH_OPTIONS = new Set([...packet_js_1.PACKET_OPTIONS, ...CALL_OPTIONS]);
 const ITEM_OPTIONS = new Set(["content", ...packet_js_1.PACKET_OPTIONS]);
@@ -59,7 +59,8 @@ class Client {
             throw (0, errors_js_1.invalid)("producer", "is empty: leave it out for a random name");
         this.#window = new window_js_1.Window((0, check_js_1.checkInteger)("window", window, 1), (0, check_js_1.checkInteger)("windowBytes", windowBytes, 1));
         this.#compression = new compression_js_1.Compression(options, platform);
-        this.#connection = new connection_js_1.Connection(new settings_js_1.Settings(address, options, platform), platform, timeoutMs);
+        (0, check_js_1.checkFlag)("wireCompression", options.wireCompression);
+        this.#connection = new connection_js_1.Connection(new settings_js_1.Settings(address, options, platform), platform, timeoutMs, options.wireCompression);
         const tracing = (0, tracing_js_1.configureTracing)(options);
         this.#encoder = new encoder_js_1.Encoder(this.#compression, tracing);
         this.#publisher = new publisher_js_1.Publisher(this.#connection, this.#window, producer);

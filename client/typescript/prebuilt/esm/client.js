@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { Admin } from "./admin/generated.js";
-import { checkInteger, checkIterable, checkNumber, checkOptions, checkText, isBytes } from "./check.js";
+import { checkFlag, checkInteger, checkIterable, checkNumber, checkOptions, checkText, isBytes } from "./check.js";
 import { Compression } from "./compression.js";
 import { closedError, invalid } from "./errors.js";
 import { Connection } from "./net/connection.js";
@@ -18,7 +18,7 @@ import { configureTracing } from "./tracing/tracing.js";
 import { randomName } from "./wire/bytes.js";
 import { PACKET_OPTIONS } from "./wire/packet.js";
 import { Workers } from "./work/work.js";
-const CLIENT_OPTIONS = new Set(["key", "keyFile", "namespace", "tls", "compression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
+const CLIENT_OPTIONS = new Set(["key", "keyFile", "namespace", "tls", "compression", "wireCompression", "zstd", "timeoutMs", "producer", "window", "windowBytes", "tracing", "tracerProvider"]);
 const CALL_OPTIONS = new Set(["signal", "timeoutMs"]);
 const PUBLISH_OPTIONS = new Set([...PACKET_OPTIONS, ...CALL_OPTIONS]);
 const ITEM_OPTIONS = new Set(["content", ...PACKET_OPTIONS]);
@@ -56,7 +56,8 @@ export class Client {
             throw invalid("producer", "is empty: leave it out for a random name");
         this.#window = new Window(checkInteger("window", window, 1), checkInteger("windowBytes", windowBytes, 1));
         this.#compression = new Compression(options, platform);
-        this.#connection = new Connection(new Settings(address, options, platform), platform, timeoutMs);
+        checkFlag("wireCompression", options.wireCompression);
+        this.#connection = new Connection(new Settings(address, options, platform), platform, timeoutMs, options.wireCompression);
         const tracing = configureTracing(options);
         this.#encoder = new Encoder(this.#compression, tracing);
         this.#publisher = new Publisher(this.#connection, this.#window, producer);

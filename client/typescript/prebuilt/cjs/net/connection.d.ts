@@ -1,6 +1,7 @@
 import { Nodes } from "./nodes.js";
 import type { HttpResponse, Platform, Pulses } from "./platform.js";
 import { type Settings } from "./settings.js";
+import { WireCompression } from "./wire-compression.js";
 export interface Request {
     method: "GET" | "POST" | "DELETE";
     /** The escaped path, including the query. */
@@ -37,11 +38,12 @@ export declare class Connection {
     /** The configured addresses, followed by the discovered addresses. */
     readonly addresses: string[];
     readonly nodes: Nodes;
+    readonly compression: WireCompression;
     private readonly transport;
     private readonly closing;
     private current;
     private discoverAt;
-    constructor(settings: Settings, platform: Platform, timeoutMs: number);
+    constructor(settings: Settings, platform: Platform, timeoutMs: number, wireCompression?: boolean);
     /** A signal that aborts with a ClosedError when the client is closed. */
     get closed(): AbortSignal;
     get pulses(): Pulses | undefined;

@@ -10,6 +10,7 @@ const reader_js_1 = require("../wire/reader.js");
 const failures_js_1 = require("./failures.js");
 const nodes_js_1 = require("./nodes.js");
 const settings_js_1 = require("./settings.js");
+const wire_compression_js_1 = require("./wire-compression.js");
 const DISCOVERY_INTERVAL_MS = 15_000;
 const MAX_ADDRESSES = 64;
 exports.SILENCE_MS = 10_000;
@@ -23,14 +24,16 @@ class Connection {
     /** The configured addresses, followed by the discovered addresses. */
     addresses;
     nodes;
+    compression;
     transport;
     closing = new AbortController();
     current = 0;
     discoverAt = 0;
-    constructor(settings, platform, timeoutMs) {
+    constructor(settings, platform, timeoutMs, wireCompression) {
         this.settings = settings;
         this.platform = platform;
         this.timeoutMs = timeoutMs;
+        this.compression = new wire_compression_js_1.WireCompression(wireCompression, platform.wireGzip);
         this.addresses = [...settings.addresses];
         this.nodes = new nodes_js_1.Nodes(this.addresses, (address, signal) => this.probe(address, signal));
         this.transport = platform.transport(settings.certificates);

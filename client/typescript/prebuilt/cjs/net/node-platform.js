@@ -7,6 +7,7 @@ const https = require("node:https");
 const node_os_1 = require("node:os");
 const promises_1 = require("node:stream/promises");
 const node_tls_1 = require("node:tls");
+const node_util_1 = require("node:util");
 const zlib = require("node:zlib");
 const errors_js_1 = require("../errors.js");
 const zstd_js_1 = require("../wire/zstd.js");
@@ -14,6 +15,12 @@ const context_js_1 = require("../work/context.js");
 const node_pulses_js_1 = require("./node-pulses.js");
 // Node.js has zstd from 22.15 on.
 const { zstdCompressSync, zstdDecompressSync } = zlib;
+/** Compresses in the thread pool, so that a large message does not block the event loop. */
+const gzip = (0, node_util_1.promisify)(zlib.gzip);
+/** Returns zlib's buffer size for a result of about this many bytes. Each full buffer costs a further call into zlib. */
+function chunkSizeFor(bytes) {
+    return Math.min(Math.ceil(bytes) + 1024, 1 << 20);
+}
 const exitWarnings = new Set();
 function printExitWarnings() {
     for (const message of exitWarnings)
@@ -31,6 +38,10 @@ exports.nodePlatform = {
         compress: (content) => zstdCompressSync(content),
         // A result keeps zlib's whole output buffer (`chunkSize`) in memory, so use a small buffer for a small zstd frame.
         decompress: (content, maxBytes) => (0, zstd_js_1.decodeFrames)(content, maxBytes, (frame, maxOutputLength) => zstdDecompressSync(frame, { maxOutputLength, chunkSize: Math.min(8 * frame.length, zlib.constants.Z_DEFAULT_CHUNK) })),
+    },
+    wireGzip: {
+        compress: (message) => gzip(message, { level: 1, chunkSize: chunkSizeFor(message.length / 3) }),
+        decompress: (message, maxOutputLength) => zlib.gunzipSync(message, { maxOutputLength, chunkSize: chunkSizeFor(message.length * 5) }),
     },
     isolate: context_js_1.isolate,
     transport: (tls) => new NodeTransport(tls),

@@ -56,12 +56,19 @@ export interface Codec {
     compress?(content: Uint8Array): Uint8Array | Promise<Uint8Array>;
     decompress(content: Uint8Array, maxBytes: number): Uint8Array | Promise<Uint8Array>;
 }
+/** The gzip for whole messages. `decompress` is synchronous, which keeps a stream's frames in order. It must fail if the result would exceed maxBytes. */
+export interface WireCodec {
+    compress(message: Uint8Array): Promise<Uint8Array>;
+    decompress(message: Uint8Array, maxBytes: number): Uint8Array;
+}
 export interface Platform {
     env: Readonly<Record<string, string | undefined>>;
     /** Returns the host name and process id as HOST-PID. Not every runtime has this method. */
     processName?(): string;
     gzip: Codec;
     zstd: Codec | undefined;
+    /** If this is missing, the runtime's messages travel uncompressed. */
+    wireGzip?: WireCodec;
     /** Wraps a handler so that each call gets its own copy of the current async context. Only runtimes with async contexts have this method. */
     isolate?<Input>(handler: (input: Input) => unknown): (input: Input) => unknown;
     transport(tls: TlsOptions): Transport;

@@ -17,6 +17,7 @@ export declare class Sender {
     constructor(connection: Connection, producer: Uint8Array);
     /** Sends a frame. Failures are returned as refusals, so the promise never rejects. */
     send(address: string, frame: readonly Entry[], signal: AbortSignal): Promise<(Receipt | Refusal)[]>;
+    private post;
     /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */
     private recycle;
     private refusalOfFrame;

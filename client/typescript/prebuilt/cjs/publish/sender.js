@@ -36,7 +36,7 @@ class Sender {
         const startedAt = performance.now();
         try {
             const headers = this.router.stale ? router_js_1.ASK_FOR_ROUTES : {};
-            const answer = await this.connection.send(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
+            const answer = await this.post(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
             const { results, routes } = (0, publish_js_1.readAnswer)(answer, frame);
             this.recycle(writer);
             this.unanswered = 0;
@@ -56,6 +56,23 @@ class Sender {
             const unknown = (0, errors_js_1.errorOf)("UNKNOWN", error.message);
             return frame.map((entry) => (entry.maybeAccepted && refusal === error && !error.retriable ? unknown : refusal));
         }
+    }
+    async post(address, request) {
+        const { connection } = this;
+        const compressing = connection.compression.compress(address, request.body);
+        const body = compressing && (await compressing);
+        if (body && body.length < request.body.length) {
+            try {
+                return await connection.send(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
+            }
+            catch (error) {
+                // An older node, or a proxy, may refuse the encoding.
+                if (!(error instanceof errors_js_1.InvalidArgumentError || error instanceof errors_js_1.PermissionDeniedError))
+                    throw error;
+                connection.compression.refused(address);
+            }
+        }
+        return connection.send(address, request);
     }
     /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */
     recycle(writer) {

@@ -6,9 +6,9 @@ export declare function malformed(what: string): WaystationError;
  * Malformed input throws an OutcomeUnknownError.
  */
 export declare class Reader {
-    private readonly buffer;
-    private position;
-    private readonly end;
+    readonly buffer: Uint8Array;
+    position: number;
+    end: number;
     private wireType;
     constructor(buffer: Uint8Array, position?: number, end?: number);
     /** Returns the number of the next field, or 0 at the end of the message. */
@@ -22,8 +22,9 @@ export declare class Reader {
     /** Reads a string. If it is ASCII and equals `guess`, `guess` is returned to avoid an allocation. */
     string(guess?: string): string;
     message(): Reader;
-    /** Returns an independent reader that starts at the current offset. */
-    fork(): Reader;
+    /** Restricts this reader to a nested message, which is cheaper than `message`. Read all its fields, and then pass the result to `leave`. */
+    enter(): number;
+    leave(outerEnd: number): void;
     /** Reads one entry of a `map<string, string>` into `pairs`. */
     pair(pairs: Record<string, string>): void;
     /** Reads a Duration or a Timestamp, in milliseconds. */
@@ -31,9 +32,11 @@ export declare class Reader {
     skip(): void;
     /** Reads a signed int64. The sign is needed for timestamps before 1970. */
     private signed;
+    /** Reads numbers below 2^28 with integer arithmetic, which is several times faster than `longVarint`. */
     private varint;
+    private longVarint;
     /** Skips a length-delimited field, and returns the offset at which its value starts. */
-    private delimited;
+    delimited(): number;
     private advance;
     private expect;
     private littleEndian;

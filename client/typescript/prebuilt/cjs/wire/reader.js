@@ -76,9 +76,16 @@ class Reader {
         const start = this.delimited();
         return new Reader(this.buffer, start, this.position);
     }
-    /** Returns an independent reader that starts at the current offset. */
-    fork() {
-        return new Reader(this.buffer, this.position, this.end);
+    /** Restricts this reader to a nested message, which is cheaper than `message`. Read all its fields, and then pass the result to `leave`. */
+    enter() {
+        const outerEnd = this.end;
+        const start = this.delimited();
+        this.end = this.position;
+        this.position = start;
+        return outerEnd;
+    }
+    leave(outerEnd) {
+        this.end = outerEnd;
     }
     /** Reads one entry of a `map<string, string>` into `pairs`. */
     pair(pairs) {
@@ -132,7 +139,21 @@ class Reader {
         const bits = this.buffer.subarray(start, this.position).reduceRight((sum, byte) => (sum << 7n) | BigInt(byte & 0x7f), 0n);
         return Number(BigInt.asIntN(64, bits));
     }
+    /** Reads numbers below 2^28 with integer arithmetic, which is several times faster than `longVarint`. */
     varint() {
+        const { buffer, end } = this;
+        let value = 0;
+        for (let at = this.position, shift = 0; at < end && shift < 28; shift += 7) {
+            const byte = buffer[at++];
+            value |= (byte & 0x7f) << shift;
+            if (byte < 0x80) {
+                this.position = at;
+                return value;
+            }
+        }
+        return this.longVarint();
+    }
+    longVarint() {
         let value = 0;
         for (let scale = 1; this.position < this.end && scale <= 2 ** 63; scale *= 0x80) {
             const byte = this.buffer[this.position++];

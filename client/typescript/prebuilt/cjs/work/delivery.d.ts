@@ -1,5 +1,5 @@
 import { type Content, type Priority } from "../wire/packet.js";
-import { type Reader } from "../wire/reader.js";
+import { Reader } from "../wire/reader.js";
 import type { WorkContext } from "./options.js";
 import { type BatchPacket, type CallState, type Limited, type NextOptions, type Output, RESTART_LIMIT } from "./packet.js";
 /** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
@@ -16,8 +16,6 @@ export declare class Delivery implements BatchPacket, Limited {
     superseded: number;
     supersededMetadata: Record<string, string>;
     leaseMs: number;
-    /** When the lease expires, according to the node's clock. */
-    leaseExpiresAt: number;
     redelivered: boolean;
     /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra: boolean;
@@ -26,6 +24,8 @@ export declare class Delivery implements BatchPacket, Limited {
     reportedCost: number | undefined;
     nextPackets: Uint8Array[] | undefined;
     constructor(reader: Reader, repoGuess: string, context: WorkContext);
+    /** When the lease expires, according to the node's clock. */
+    get leaseExpiresAt(): number;
     get baseRepo(): string;
     get key(): string;
     get text(): string;

@@ -30,8 +30,6 @@ class Delivery {
     superseded = 0;
     supersededMetadata = NO_PAIRS;
     leaseMs = 0;
-    /** When the lease expires, according to the node's clock. */
-    leaseExpiresAt = 0;
     redelivered = false;
     /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra = false;
@@ -41,20 +39,31 @@ class Delivery {
     nextPackets;
     // These fields are private, so that printing or serialising a packet does not reveal the client's key or follow a reference cycle.
     #context;
-    /** The encoded packet. It is decoded only when the handler needs it, so that waiting packets cause less garbage collection work. */
-    #encoded;
+    // The encoded delivery. Most of its fields are decoded only when they are read, so that waiting packets cause less garbage collection work.
+    #buffer;
+    #start;
+    #end;
+    #contentStart = 0;
+    #contentEnd = 0;
+    /** The content's checksum as a signed number, which the engine stores without an allocation. */
+    #crc32c;
+    #compressed = false;
     #decoded;
     #call;
     #output;
-    #acceptedAtMs = 0;
     #firstSequence = 0;
     #prepared = false;
     constructor(reader, repoGuess, context) {
-        let packet;
+        const outerEnd = reader.enter();
+        this.#context = context;
+        this.#buffer = reader.buffer;
+        this.#start = reader.position;
+        this.#end = reader.end;
+        let repo;
         for (let field; (field = reader.next());) {
             switch (field) {
                 case 1:
-                    packet = reader.message();
+                    repo = this.#scanPacket(reader, repoGuess);
                     break;
                 case 2:
                     this.sequence = reader.uint();
@@ -68,14 +77,8 @@ class Delivery {
                 case 5:
                     this.leaseMs = reader.uint();
                     break;
-                case 6:
-                    this.leaseExpiresAt = reader.time();
-                    break;
                 case 7:
                     this.redelivered = reader.bool();
-                    break;
-                case 8:
-                    this.#acceptedAtMs = reader.time();
                     break;
                 case 9:
                     this.redriveOf = reader.uint();
@@ -100,15 +103,51 @@ class Delivery {
                 default: reader.skip();
             }
         }
-        if (packet === undefined)
+        reader.leave(outerEnd);
+        if (repo === undefined)
             throw (0, reader_js_1.malformed)("a delivery has no packet");
-        this.#encoded = packet;
-        this.#context = context;
-        this.repo = readRepo(packet.fork(), repoGuess);
+        this.repo = repo;
+    }
+    /** Notes the fields of the packet that `prepare` needs, and returns the packet's repository. */
+    #scanPacket(reader, repoGuess) {
+        const outerEnd = reader.enter();
+        let repo = "";
+        for (let field; (field = reader.next());) {
+            switch (field) {
+                case 1:
+                    repo = reader.string(repoGuess);
+                    break;
+                case 2:
+                    this.#contentStart = reader.delimited();
+                    this.#contentEnd = reader.position;
+                    break;
+                case 7:
+                    this.#compressed = reader.bool();
+                    break;
+                case 13:
+                    this.#crc32c = reader.fixed32() | 0;
+                    break;
+                default: reader.skip();
+            }
+        }
+        reader.leave(outerEnd);
+        return repo;
+    }
+    /** Returns a reader that is at the value of one of the delivery's fields, or undefined if that field is absent. */
+    #find(wanted) {
+        const reader = new reader_js_1.Reader(this.#buffer, this.#start, this.#end);
+        for (let field; (field = reader.next());) {
+            if (field === wanted)
+                return reader;
+            reader.skip();
+        }
+        return undefined;
     }
     get #wire() {
-        return (this.#decoded ??= (0, packet_js_1.readPacket)(this.#encoded.fork(), this.repo));
+        return (this.#decoded ??= (0, packet_js_1.readPacket)(this.#find(1).message(), this.repo));
     }
+    /** When the lease expires, according to the node's clock. */
+    get leaseExpiresAt() { return this.#find(6)?.time() ?? 0; }
     get baseRepo() { return this.repo.replace(UNORDERED_SUFFIX, ""); }
     get key() { return `${this.repo}#${this.#firstSequence || this.redriveOf || this.sequence}`; }
     get text() { return (0, reader_js_1.decodeText)(this.content); }
@@ -118,7 +157,7 @@ class Delivery {
     get priority() { return this.#wire.priority; }
     get traceparent() { return this.#wire.traceparent; }
     get createdAt() { return this.#wire.createdAtMs === 0 ? undefined : new Date(this.#wire.createdAtMs); }
-    get acceptedAt() { return new Date(this.#acceptedAtMs); }
+    get acceptedAt() { return new Date(this.#find(8)?.time() ?? 0); }
     get cost() { return this.#wire.cost || 1; }
     get depth() { return this.#wire.depth; }
     get signal() { return this.#call.signal; }
@@ -159,18 +198,20 @@ class Delivery {
     prepare() {
         if (this.#prepared)
             return undefined;
-        const { content, contentEncoding, crc32c: expected } = this.#wire;
-        if (expected !== undefined && this.#context.config.verifyChecksums !== false && (0, crc32c_js_1.crc32c)(content) !== expected) {
+        const { buffer, byteOffset } = this.#buffer;
+        const content = new Uint8Array(buffer, byteOffset + this.#contentStart, this.#contentEnd - this.#contentStart);
+        if (this.#crc32c !== undefined && this.#context.config.verifyChecksums !== false && ((0, crc32c_js_1.crc32c)(content) | 0) !== this.#crc32c) {
             throw (0, errors_js_1.errorOf)("INTERNAL", "the content does not match its crc32c: it was damaged on its way");
         }
         this.content = content;
-        if (contentEncoding === "identity")
-            return undefined;
+        return this.#compressed ? this.#expand() : undefined;
+    }
+    #expand() {
         const keep = (decoded) => {
             this.content = decoded;
             this.#prepared = true;
         };
-        const decoded = this.#decompress(content, contentEncoding);
+        const decoded = this.#decompress(this.content, this.#wire.contentEncoding);
         if ("then" in decoded)
             return decoded.then(keep);
         keep(decoded);
@@ -199,13 +240,3 @@ class Delivery {
     }
 }
 exports.Delivery = Delivery;
-function readRepo(packet, guess) {
-    let repo = "";
-    for (let field; (field = packet.next());) {
-        if (field === 1)
-            repo = packet.string(guess);
-        else
-            packet.skip();
-    }
-    return repo;
-}

@@ -115,7 +115,9 @@ class Ledger {
     }
     beginGrant(lane, delivery, now, ageMs) {
         if (delivery.leaseToken > lane.token) {
-            this.abort(lane, new outcomes_js_1.LeaseLost("the node has granted a newer lease"));
+            // An error records a stack trace, which costs more than handling several packets. So create it only if a handler runs.
+            if (lane.call !== undefined)
+                this.abort(lane, new outcomes_js_1.LeaseLost("the node has granted a newer lease"));
             lane.queue.length = 0;
             lane.token = delivery.leaseToken;
             lane.failed = false;

@@ -66,6 +66,7 @@ export declare class WorkRequestWriter {
 }
 /** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 export declare function readWorkResponse(payload: Uint8Array, context: WorkContext): WorkResponse;
+export declare const MAX_FRAME_BYTES: number;
 /** Splits a stream's body into frames. Each frame has a one-byte type, a four-byte big-endian length, and the payload. */
 export declare class FrameSplitter {
     private readonly onFrame;

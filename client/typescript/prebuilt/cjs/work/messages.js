@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.FrameSplitter = exports.WorkRequestWriter = exports.PULSE = exports.Outcome = void 0;
+exports.FrameSplitter = exports.MAX_FRAME_BYTES = exports.WorkRequestWriter = exports.PULSE = exports.Outcome = void 0;
 exports.readWorkResponse = readWorkResponse;
 const reader_js_1 = require("../wire/reader.js");
 const refusal_js_1 = require("../wire/refusal.js");
@@ -21,7 +21,7 @@ class WorkRequestWriter {
         w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
         w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, config.existingGroup);
         w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-        w.uint(38, config.timeLimitMs).bool(46, true).end(start);
+        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).end(start);
     }
     settle(s) {
         const w = this.writer;
@@ -68,12 +68,12 @@ function readWorkResponse(payload, context) {
     let repo = ""; // the previous delivery's repository, which the next delivery usually shares
     for (let field; (field = reader.next());) {
         if (field === 1) {
-            const delivery = new delivery_js_1.Delivery(reader.message(), repo, context);
+            const delivery = new delivery_js_1.Delivery(reader, repo, context);
             r.deliveries.push(delivery);
             repo = delivery.repo;
         }
         else if (field === 2) {
-            const result = readSettlementResult(reader.message(), repo);
+            const result = readSettlementResult(reader, repo);
             r.settlements.push(result);
             repo = result.repo;
         }
@@ -94,6 +94,7 @@ function readWorkResponse(payload, context) {
 }
 function readSettlementResult(reader, repoGuess) {
     const result = { repo: "", sequence: 0, error: undefined, dead: false };
+    const outerEnd = reader.enter();
     for (let field; (field = reader.next());) {
         if (field === 1)
             result.repo = reader.string(repoGuess);
@@ -106,6 +107,7 @@ function readSettlementResult(reader, repoGuess) {
         else
             reader.skip();
     }
+    reader.leave(outerEnd);
     return result;
 }
 function readRenewResult(reader) {
@@ -125,7 +127,7 @@ function readRenewResult(reader) {
     return result;
 }
 const HEADER_BYTES = 5;
-const MAX_FRAME_BYTES = 32 << 20;
+exports.MAX_FRAME_BYTES = 32 << 20;
 /** Splits a stream's body into frames. Each frame has a one-byte type, a four-byte big-endian length, and the payload. */
 class FrameSplitter {
     onFrame;
@@ -148,7 +150,7 @@ class FrameSplitter {
             this.filled = 0;
             if (payload === this.header) {
                 const size = this.header.subarray(1).reduce((sum, byte) => sum * 256 + byte, 0);
-                if (size > MAX_FRAME_BYTES)
+                if (size > exports.MAX_FRAME_BYTES)
                     throw (0, reader_js_1.malformed)(`a frame has ${size} bytes`);
                 if (size > chunk.length - at) {
                     this.part = new Uint8Array(size);

@@ -14,6 +14,8 @@ const LAST_FRAME_MS = 1000;
 const FIRST_PULSE_MS = 1000;
 const FRAME_RESPONSE = 0;
 const FRAME_END = 1;
+const FRAME_GZIP = 2;
+const ACCEPT_GZIP_FRAMES = { accept: "application/x-waystation-frames; compression=gzip" };
 /** One work stream. The node's messages arrive in one long response. The worker sends each of its messages as a separate request. */
 class WorkStream {
     connection;
@@ -52,7 +54,8 @@ class WorkStream {
     }
     async receive(group, body) {
         const path = `/v1/groups/${encodeURIComponent(group)}/work`;
-        const response = await this.connection.stream(this.address, { method: "POST", path, body, signal: this.aborter.signal, silenceMs: SILENCE_MS });
+        const headers = this.connection.compression.appliesTo(this.address) ? ACCEPT_GZIP_FRAMES : {};
+        const response = await this.connection.stream(this.address, { method: "POST", path, body, headers, signal: this.aborter.signal, silenceMs: SILENCE_MS });
         const id = response.header("waystation-stream");
         if (!id)
             throw (0, reader_js_1.malformed)("it has no header Waystation-Stream");
@@ -89,6 +92,8 @@ class WorkStream {
             return;
         if (type === FRAME_RESPONSE && !this.closing)
             this.listener.onResponse(payload);
+        else if (type === FRAME_GZIP)
+            this.onFrame(FRAME_RESPONSE, this.connection.compression.expandFrame(payload, messages_js_1.MAX_FRAME_BYTES));
         else if (type === FRAME_END && payload.length > 0)
             this.end((0, refusal_js_1.readError)(new reader_js_1.Reader(payload)));
         else if (type === FRAME_END)

@@ -215,7 +215,13 @@ class Worker {
             this.onRenewed(result, now, wallClock);
         if (response.deliveries.length > 0)
             dispatcher.readAhead.distance.recordPackets(payload.length, response.deliveries.length);
-        response.deliveries.forEach((delivery) => dispatcher.deliver(delivery, now, this.clock.ageMs(delivery, wallClock)));
+        let ageMs = 0;
+        response.deliveries.forEach((delivery, i, all) => {
+            const previous = i > 0 ? all[i - 1] : undefined;
+            if (previous?.leaseToken !== delivery.leaseToken || previous.repo !== delivery.repo)
+                ageMs = this.clock.ageMs(delivery, wallClock);
+            dispatcher.deliver(delivery, now, ageMs);
+        });
         if (response.draining && this.context.connection.addresses.length > 1)
             this.stream?.break("is shutting down");
         this.wake();

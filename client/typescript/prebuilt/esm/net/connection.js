@@ -5,6 +5,7 @@ import { decodeText, malformed } from "../wire/reader.js";
 import { errorFromNetwork, errorFromResponse } from "./failures.js";
 import { Nodes } from "./nodes.js";
 import { isLoopback } from "./settings.js";
+import { WireCompression } from "./wire-compression.js";
 const DISCOVERY_INTERVAL_MS = 15_000;
 const MAX_ADDRESSES = 64;
 export const SILENCE_MS = 10_000;
@@ -18,14 +19,16 @@ export class Connection {
     /** The configured addresses, followed by the discovered addresses. */
     addresses;
     nodes;
+    compression;
     transport;
     closing = new AbortController();
     current = 0;
     discoverAt = 0;
-    constructor(settings, platform, timeoutMs) {
+    constructor(settings, platform, timeoutMs, wireCompression) {
         this.settings = settings;
         this.platform = platform;
         this.timeoutMs = timeoutMs;
+        this.compression = new WireCompression(wireCompression, platform.wireGzip);
         this.addresses = [...settings.addresses];
         this.nodes = new Nodes(this.addresses, (address, signal) => this.probe(address, signal));
         this.transport = platform.transport(settings.certificates);

@@ -4,6 +4,7 @@ import * as https from "node:https";
 import { hostname } from "node:os";
 import { finished } from "node:stream/promises";
 import { createSecureContext } from "node:tls";
+import { promisify } from "node:util";
 import * as zlib from "node:zlib";
 import { invalid, messageOf } from "../errors.js";
 import { decodeFrames } from "../wire/zstd.js";
@@ -11,6 +12,12 @@ import { isolate } from "../work/context.js";
 import { repeatInThread, startPulseThread } from "./node-pulses.js";
 // Node.js has zstd from 22.15 on.
 const { zstdCompressSync, zstdDecompressSync } = zlib;
+/** Compresses in the thread pool, so that a large message does not block the event loop. */
+const gzip = promisify(zlib.gzip);
+/** Returns zlib's buffer size for a result of about this many bytes. Each full buffer costs a further call into zlib. */
+function chunkSizeFor(bytes) {
+    return Math.min(Math.ceil(bytes) + 1024, 1 << 20);
+}
 const exitWarnings = new Set();
 function printExitWarnings() {
     for (const message of exitWarnings)
@@ -28,6 +35,10 @@ export const nodePlatform = {
         compress: (content) => zstdCompressSync(content),
         // A result keeps zlib's whole output buffer (`chunkSize`) in memory, so use a small buffer for a small zstd frame.
         decompress: (content, maxBytes) => decodeFrames(content, maxBytes, (frame, maxOutputLength) => zstdDecompressSync(frame, { maxOutputLength, chunkSize: Math.min(8 * frame.length, zlib.constants.Z_DEFAULT_CHUNK) })),
+    },
+    wireGzip: {
+        compress: (message) => gzip(message, { level: 1, chunkSize: chunkSizeFor(message.length / 3) }),
+        decompress: (message, maxOutputLength) => zlib.gunzipSync(message, { maxOutputLength, chunkSize: chunkSizeFor(message.length * 5) }),
     },
     isolate,
     transport: (tls) => new NodeTransport(tls),

@@ -1,4 +1,4 @@
-import { errorOf, messageOf, WaystationError } from "../errors.js";
+import { errorOf, InvalidArgumentError, messageOf, PermissionDeniedError, WaystationError } from "../errors.js";
 import { readAnswer, writeFrame } from "../wire/publish.js";
 import { Writer } from "../wire/writer.js";
 import { MAX_IN_FLIGHT } from "./lane.js";
@@ -33,7 +33,7 @@ export class Sender {
         const startedAt = performance.now();
         try {
             const headers = this.router.stale ? ASK_FOR_ROUTES : {};
-            const answer = await this.connection.send(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
+            const answer = await this.post(address, { method: "POST", path: "/v1/packets", body, headers, signal, silenceMs });
             const { results, routes } = readAnswer(answer, frame);
             this.recycle(writer);
             this.unanswered = 0;
@@ -53,6 +53,23 @@ export class Sender {
             const unknown = errorOf("UNKNOWN", error.message);
             return frame.map((entry) => (entry.maybeAccepted && refusal === error && !error.retriable ? unknown : refusal));
         }
+    }
+    async post(address, request) {
+        const { connection } = this;
+        const compressing = connection.compression.compress(address, request.body);
+        const body = compressing && (await compressing);
+        if (body && body.length < request.body.length) {
+            try {
+                return await connection.send(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
+            }
+            catch (error) {
+                // An older node, or a proxy, may refuse the encoding.
+                if (!(error instanceof InvalidArgumentError || error instanceof PermissionDeniedError))
+                    throw error;
+                connection.compression.refused(address);
+            }
+        }
+        return connection.send(address, request);
     }
     /** Keeps a writer for reuse. Call it only after an answer, because until then the transport may still read the buffer. */
     recycle(writer) {

@@ -111,7 +111,9 @@ export class Ledger {
     }
     beginGrant(lane, delivery, now, ageMs) {
         if (delivery.leaseToken > lane.token) {
-            this.abort(lane, new LeaseLost("the node has granted a newer lease"));
+            // An error records a stack trace, which costs more than handling several packets. So create it only if a handler runs.
+            if (lane.call !== undefined)
+                this.abort(lane, new LeaseLost("the node has granted a newer lease"));
             lane.queue.length = 0;
             lane.token = delivery.leaseToken;
             lane.failed = false;

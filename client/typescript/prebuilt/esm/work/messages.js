@@ -17,7 +17,7 @@ export class WorkRequestWriter {
         w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
         w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, config.existingGroup);
         w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-        w.uint(38, config.timeLimitMs).bool(46, true).end(start);
+        w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).end(start);
     }
     settle(s) {
         const w = this.writer;
@@ -63,12 +63,12 @@ export function readWorkResponse(payload, context) {
     let repo = ""; // the previous delivery's repository, which the next delivery usually shares
     for (let field; (field = reader.next());) {
         if (field === 1) {
-            const delivery = new Delivery(reader.message(), repo, context);
+            const delivery = new Delivery(reader, repo, context);
             r.deliveries.push(delivery);
             repo = delivery.repo;
         }
         else if (field === 2) {
-            const result = readSettlementResult(reader.message(), repo);
+            const result = readSettlementResult(reader, repo);
             r.settlements.push(result);
             repo = result.repo;
         }
@@ -89,6 +89,7 @@ export function readWorkResponse(payload, context) {
 }
 function readSettlementResult(reader, repoGuess) {
     const result = { repo: "", sequence: 0, error: undefined, dead: false };
+    const outerEnd = reader.enter();
     for (let field; (field = reader.next());) {
         if (field === 1)
             result.repo = reader.string(repoGuess);
@@ -101,6 +102,7 @@ function readSettlementResult(reader, repoGuess) {
         else
             reader.skip();
     }
+    reader.leave(outerEnd);
     return result;
 }
 function readRenewResult(reader) {
@@ -120,7 +122,7 @@ function readRenewResult(reader) {
     return result;
 }
 const HEADER_BYTES = 5;
-const MAX_FRAME_BYTES = 32 << 20;
+export const MAX_FRAME_BYTES = 32 << 20;
 /** Splits a stream's body into frames. Each frame has a one-byte type, a four-byte big-endian length, and the payload. */
 export class FrameSplitter {
     onFrame;

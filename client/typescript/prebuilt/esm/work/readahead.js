@@ -78,12 +78,13 @@ export class ReadAhead {
         return Math.max(1, Math.min(useful, creditGrows ? this.distance.scale(credit) : credit, this.ramp + this.heldBeforeRamp));
     }
 }
-/**
- * Returns how many deliveries count against the worker's limit. Deliveries marked `extra` do not count, and always come first in the list.
- */
+/** Counts the deliveries that use credit. The extra packets of a large lease use none. */
 function creditUsed(deliveries) {
-    const first = deliveries.findIndex((delivery) => !delivery.extra);
-    return first < 0 ? 0 : deliveries.length - first;
+    let used = 0;
+    for (const { extra } of deliveries)
+        if (!extra)
+            used++;
+    return used;
 }
 /**
  * Estimates how long a delivery was in transit. The lease's start time comes from the node's clock, so the offset between the two
@@ -93,9 +94,10 @@ function creditUsed(deliveries) {
 export class NodeClock {
     behindMs = 0;
     ageMs(delivery, wallClock) {
-        if (delivery.leaseExpiresAt === 0)
+        const { leaseExpiresAt, leaseMs } = delivery;
+        if (leaseExpiresAt === 0)
             return 0;
-        const apart = wallClock - (delivery.leaseExpiresAt - delivery.leaseMs);
+        const apart = wallClock - (leaseExpiresAt - leaseMs);
         this.behindMs = Math.min(this.behindMs, apart);
         return apart - this.behindMs;
     }

@@ -2,7 +2,7 @@ import { errorOf, WaystationError } from "../errors.js";
 import { watchdog } from "../timing.js";
 import { malformed, Reader } from "../wire/reader.js";
 import { readError } from "../wire/refusal.js";
-import { FrameSplitter, PULSE } from "./messages.js";
+import { FrameSplitter, MAX_FRAME_BYTES, PULSE } from "./messages.js";
 /** The timeout for a silent stream. A healthy node sends a frame at least every 5 s. */
 const SILENCE_MS = 12_000;
 /** How long to wait for the last frame of a stream that is ending. */
@@ -11,6 +11,8 @@ const LAST_FRAME_MS = 1000;
 const FIRST_PULSE_MS = 1000;
 const FRAME_RESPONSE = 0;
 const FRAME_END = 1;
+const FRAME_GZIP = 2;
+const ACCEPT_GZIP_FRAMES = { accept: "application/x-waystation-frames; compression=gzip" };
 /** One work stream. The node's messages arrive in one long response. The worker sends each of its messages as a separate request. */
 export class WorkStream {
     connection;
@@ -49,7 +51,8 @@ export class WorkStream {
     }
     async receive(group, body) {
         const path = `/v1/groups/${encodeURIComponent(group)}/work`;
-        const response = await this.connection.stream(this.address, { method: "POST", path, body, signal: this.aborter.signal, silenceMs: SILENCE_MS });
+        const headers = this.connection.compression.appliesTo(this.address) ? ACCEPT_GZIP_FRAMES : {};
+        const response = await this.connection.stream(this.address, { method: "POST", path, body, headers, signal: this.aborter.signal, silenceMs: SILENCE_MS });
         const id = response.header("waystation-stream");
         if (!id)
             throw malformed("it has no header Waystation-Stream");
@@ -86,6 +89,8 @@ export class WorkStream {
             return;
         if (type === FRAME_RESPONSE && !this.closing)
             this.listener.onResponse(payload);
+        else if (type === FRAME_GZIP)
+            this.onFrame(FRAME_RESPONSE, this.connection.compression.expandFrame(payload, MAX_FRAME_BYTES));
         else if (type === FRAME_END && payload.length > 0)
             this.end(readError(new Reader(payload)));
         else if (type === FRAME_END)
