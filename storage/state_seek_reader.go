@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // SeekReader is a Reader for many reads in one key family, ideally in ascending order. It reuses
@@ -15,6 +17,7 @@ type SeekReader struct {
 	buf       *writeBuffer
 	it        KVIter
 	kvVersion uint64 // buf.kvVersion when the iterator was opened
+	limit     []byte // seekKey's buffer
 }
 
 // NewSeekReader returns a reader for many reads of nearby keys.
@@ -58,7 +61,7 @@ func (n *SeekReader) Get(key []byte) ([]byte, error) {
 	if v, known, err := n.getBuffered(b, key); known || err != nil {
 		return v, err
 	}
-	if !n.it.SeekGE(key) || !bytes.Equal(n.it.Key(), key) {
+	if !n.seekKey(key) || !bytes.Equal(n.it.Key(), key) {
 		return nil, cmp.Or(n.it.Error(), ErrNotFound)
 	}
 	v, err := n.it.ValueAndErr()
@@ -66,6 +69,17 @@ func (n *SeekReader) Get(key []byte) ([]byte, error) {
 		return nil, fmt.Errorf("read state key %x: %w", key, err)
 	}
 	return cloneValue(v), nil
+}
+
+// seekKey is like SeekGE, but may return false if the key is missing. Pebble's SeekGE would step over every tombstone
+// up to the next record, and a table of finished unordered packets may have millions.
+func (n *SeekReader) seekKey(key []byte) bool {
+	it, ok := n.it.(*pebbleIter)
+	if !ok {
+		return n.it.SeekGE(key)
+	}
+	it.errorKey, n.limit = key, append(append(n.limit[:0], key...), 0)
+	return it.SeekGEWithLimit(key, n.limit) == pebble.IterValid
 }
 
 // getBuffered looks a key up in the buffer. If it is not there, getBuffered refreshes the iterator
