@@ -50,6 +50,7 @@ type Config struct {
 
 	// MaxActors bounds the active repositories. Above it, the least recently used actors are
 	// passivated. Above three quarters of it, an actor that got only one batch is recycled at once.
+	// The actor of an unordered packet always is.
 	MaxActors int
 	// IdleAfter is how long an actor may be unused before it is passivated.
 	IdleAfter time.Duration

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/internal/prefetch"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // answerFinishedEntry answers the packets of the entry that has finished.
@@ -138,7 +139,7 @@ func (p *Partition) answerPackets(e *entry, failure intake.Failure, decided []re
 			last = s.flight
 		}
 		g.repo.backlogDrain.accepted += accepted
-		if full && backlog == nil && p.registry.recycleAfterEntry(g.repo, int32(g.to-g.from), first) {
+		if (full || wire.IsUnorderedRepo(g.repo.name)) && backlog == nil && p.registry.recycleAfterEntry(g.repo, int32(g.to-g.from), first) {
 			continue
 		}
 		g.repo.packetsInFlight.Add(int32(g.from - g.to)) // from here on, only the actor may use g.repo and the flights

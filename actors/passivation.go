@@ -27,7 +27,7 @@ func (r *Relay) runPassivation() {
 			r.dispatcher.growIfStuck()
 			r.passivateIdle()
 			if !r.manyActors() {
-				r.spareActors.stopAll()
+				r.spareActors.stopUnused()
 			}
 		case <-r.tooManyActors:
 		}

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/waystation/waystation/actors/refuse"
@@ -22,6 +23,8 @@ import (
 type spareActors struct {
 	mu   sync.Mutex
 	list []spareActor
+	// unused is the number of actors at the start of the list that were not taken since the last stopUnused.
+	unused int
 }
 
 type spareActor struct {
@@ -45,7 +48,7 @@ func (s *spareActors) take() *activeRepo {
 	}
 	r := s.list[n-1].repo
 	s.list[n-1] = spareActor{}
-	s.list = s.list[:n-1]
+	s.list, s.unused = s.list[:n-1], min(s.unused, n-1)
 	if n > 1 {
 		prefetch.Object(s.list[n-2].memory) // for the next call
 	}
@@ -56,6 +59,18 @@ func (s *spareActors) take() *activeRepo {
 func (s *spareActors) stopAll() {
 	for r := s.take(); r != nil; r = s.take() {
 		r.stop(refuse.Stopping) // its mailbox is empty
+	}
+}
+
+// stopUnused stops the actors that have been spare since its previous call.
+func (s *spareActors) stopUnused() {
+	s.mu.Lock()
+	unused := slices.Clone(s.list[:s.unused])
+	s.list = slices.Delete(s.list, 0, s.unused)
+	s.unused = len(s.list)
+	s.mu.Unlock()
+	for _, x := range unused {
+		x.repo.stop(refuse.Stopping)
 	}
 }
 
@@ -93,9 +108,9 @@ func (g *actorRegistry) makeSpare(s *registryShard, r *activeRepo) {
 func (r *Relay) nearActorLimit() bool { return r.activeActors.Load() > int64(r.cfg.MaxActors/4*3) }
 
 // recycleAfterEntry recycles an actor without waking it, when the only batch that it ever got is
-// answered. With very many repositories, few are used again before their actor is evicted. n is the
-// number of answered packets, and flights their chain. If the actor has any other work,
-// recycleAfterEntry changes nothing and returns false.
+// answered. With very many repositories, few are used again before their actor is evicted, and an unordered
+// packet's repository hardly ever is. n is the number of answered packets, and flights their chain. If the
+// actor has any other work, recycleAfterEntry changes nothing and returns false.
 func (g *actorRegistry) recycleAfterEntry(r *activeRepo, n int32, flights *packetFlight) bool {
 	s := g.shard(r.hash)
 	s.mu.Lock()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
 // processes is how many actors the actor system has.
@@ -267,6 +268,27 @@ func TestResendsAmongManyRepositories(t *testing.T) {
 		h.partition("r21").RefusePacketsWhile(func() *refuse.Refusal { return refuse.Stopping })
 		if n := resend("r21"); n != 0 {
 			t.Errorf("%d entries, where none is to be", n)
+		}
+	})
+}
+
+func TestUnorderedPacketsShareAnActor(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		h := newHarness(t, nil)
+		for i := range 300 {
+			repo := wire.UnorderedRepo("r", fmt.Sprint(i))
+			if a := h.publish(actorstest.PlainPacket(repo, "x"))[0]; a.repo != repo || a.seq != 1 {
+				t.Fatalf("packet %d: %+v", i, a)
+			}
+			actorstest.Pass(10 * time.Millisecond)
+		}
+		// An actor that is still running when its packet is answered stays active.
+		if made := h.relay.lastActorID.Load(); made > 150 {
+			t.Errorf("%d actors were made", made)
+		}
+		actorstest.Pass(2 * passivationInterval)
+		if spare := h.spare(); spare != 0 {
+			t.Errorf("%d actors are spare, with nothing to do", spare)
 		}
 	})
 }

@@ -57,6 +57,7 @@ type Filter[W any] struct {
 	producerList     []*producerState[W]          // oldest first, which is the eviction order
 	producersByName  map[string]*producerState[W] // nil while there are few producers
 	lastProducer     *producerState[W]
+	firstByID        *Flight[W] // a flight that is tracked by its id, but is not in ids; most unordered packets then need no map
 	ids              map[string]*Flight[W]
 	unresolved       int          // number of flights
 	attachedCount    int          // number of attached resends
@@ -119,6 +120,9 @@ func (f *Filter[W]) Offer(p *Packet, st State) (Verdict[W], error) {
 }
 
 func (f *Filter[W]) offerID(p *Packet, st State) (Verdict[W], error) {
+	if first := f.firstByID; first != nil && first.id == string(p.ID) {
+		return f.attachVerdict(first), nil
+	}
 	if first, ok := f.ids[string(p.ID)]; ok {
 		return f.attachVerdict(first), nil
 	}
@@ -133,10 +137,14 @@ func (f *Filter[W]) offerID(p *Packet, st State) (Verdict[W], error) {
 	}
 	fl := f.newFlight(p)
 	fl.id = string(p.ID)
-	if f.ids == nil {
-		f.ids = make(map[string]*Flight[W])
+	switch {
+	case f.firstByID == nil:
+		f.firstByID = fl
+	case f.ids == nil:
+		f.ids = map[string]*Flight[W]{fl.id: fl}
+	default:
+		f.ids[fl.id] = fl
 	}
-	f.ids[fl.id] = fl
 	return Verdict[W]{Action: Propose, Flight: fl}, nil
 }
 
@@ -172,6 +180,8 @@ func (f *Filter[W]) Resolve(fl *Flight[W], notify func(w W, o Outcome)) {
 	f.resolveAttached(fl, notify)
 	if x := fl.producer; x != nil {
 		x.resolve(fl)
+	} else if f.firstByID == fl {
+		f.firstByID = nil
 	} else if f.ids[fl.id] == fl {
 		delete(f.ids, fl.id)
 	}
