@@ -314,5 +314,5 @@ func (r *Relay) runIDLoader() {
 	}
 }
 
-// requestIDLoad is called when a partition's core was rebuilt.
+// requestIDLoad is called when a partition's core was rebuilt, or one of its filters is stale.
 func (r *Relay) requestIDLoad() { cadence.Wake(r.idLoadWanted) }

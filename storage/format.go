@@ -21,9 +21,12 @@ const (
 	// CombinedStateFormat is the format of a state, an export or a backup that may hold the records of feature level 13.
 	CombinedStateFormat = 15
 
+	// FinishedStateFormat is the format of a state, an export or a backup that may hold the records of feature level 14.
+	FinishedStateFormat = 16
+
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = CombinedStateFormat
+	newestStateFormat = FinishedStateFormat
 )
 
 const formatFile = "FORMAT"

@@ -28,7 +28,7 @@ type Config struct {
 	// Damaged reports a payload that fails its checksum. It returns true if other replicas have the
 	// payload and this replica will be replaced. Nil means that there are no other replicas.
 	Damaged func(g storage.RaftGroupID, err error) bool
-	// Reloaded is called when the core was rebuilt from the database. LoadIDs has work to do then.
+	// Reloaded is called when the core was rebuilt from the database, or one of its filters is stale. LoadIDs has work to do then.
 	Reloaded func()
 	// Leading reports whether this node leads the partition. It must return false before EndWatches
 	// is called.
@@ -140,6 +140,9 @@ func (s *State) apply(e *storage.Entry, eff *repository.Effects) error {
 	if eff.Results.Erased {
 		s.lastErase.Store(s.machine.LastErase())
 		s.lastSpill.Store(nil)
+	}
+	if s.machine.HasStaleFilter() {
+		s.cfg.Reloaded()
 	}
 	eff.Results.TookNs = int64(time.Since(began))
 	s.watches.notify(eff)

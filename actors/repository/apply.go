@@ -35,6 +35,9 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	if err := m.storeTouched(); err != nil {
 		return fmt.Errorf("apply entry %d: %w", index, err)
 	}
+	if err := m.finishEmptied(); err != nil {
+		return fmt.Errorf("apply entry %d: %w", index, err)
+	}
 	if len(m.manifest) > 0 {
 		eff.setNew(m.state.Keys.Manifest(index), m.manifest)
 	}
@@ -200,6 +203,9 @@ func (m *Machine) touchRepo(r *state.Repo) {
 func (m *Machine) storeTouched() error {
 	for i := range m.touched {
 		t := m.touched[i]
+		if t.r.Finished {
+			m.reopenRepo(t.r)
+		}
 		if t.l == nil {
 			m.storeRepo(t.r)
 			continue
@@ -237,8 +243,10 @@ func (m *Machine) ApplyConf(index uint64, conf []byte, eff *Effects) error {
 func (m *Machine) storeRepo(r *state.Repo) {
 	r.Touched = false
 	m.vbuf = r.Append(m.vbuf[:0])
-	key := m.state.Keys.Repo(r.ID)
-	m.eff.set(key, m.vbuf)
+	m.eff.setOrInsert(r.Stored, m.state.Keys.Repo(r.ID), m.vbuf)
+	if r.Unchecked && r.RetainedPackets() == 0 {
+		m.emptied = append(m.emptied, r)
+	}
 	if !r.Stored {
 		r.Stored = true
 		m.addToRepoFilter(r.FilterHash)

@@ -26,6 +26,7 @@ func (m *Machine) storeCancelRecord(r *state.Repo, c *record.Cancellation, seqs 
 
 // writeCancelRecord writes c under one sequence, and schedules its deletion.
 func (m *Machine) writeCancelRecord(r *state.Repo, seq Seq, c *record.Cancellation) {
+	m.scheduleCheck(r)
 	m.vbuf = c.Append(m.vbuf[:0])
 	m.eff.set(m.state.Keys.Cancelled(r.ID, seq), m.vbuf)
 	m.eff.set(m.state.Keys.Recheck(c.AtMs+int64(m.state.LimitsOf(r).DedupWindowMs), r.ID, seq), nil)

@@ -44,6 +44,7 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 	m.eff.set(m.state.Keys.DeadAge(m.state.LogTimeMs, g.Cfg.ID, r.ID, seq), nil)
 	m.addPayloadRef(&x.Ref, record.PayloadDead, g.Cfg.ID, r.ID, seq)
 	m.spillSeparately(x.Ref)
+	m.scheduleCheck(r)
 	g.Dead++
 	m.touchGroup(g)
 	m.eff.Results.countEnded(g.Cfg.ID, reason, 1)

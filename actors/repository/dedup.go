@@ -54,10 +54,14 @@ func (m *Machine) dropBuckets() {
 	}
 }
 
-// deleteBucket deletes a bucket's ids and results with range deletes.
+// deleteBucket deletes a bucket's ids, results and finished repositories with range deletes.
 func (m *Machine) deleteBucket(id uint32) {
 	m.eff.deleteRange(state.CloneKey(m.state.Keys.IDBucket(id)), state.CloneKey(m.state.Keys.IDBucket(id+1)))
 	m.eff.deleteRange(state.CloneKey(m.state.Keys.ResultBucket(id)), state.CloneKey(m.state.Keys.ResultBucket(id+1)))
+	if m.state.FinishedSeq != 0 {
+		m.eff.deleteRange(state.CloneKey(m.state.Keys.FinishedBucket(id)), state.CloneKey(m.state.Keys.FinishedBucket(id+1)))
+		m.raiseForgottenSeq(Seq(m.state.FinishedSeq))
+	}
 }
 
 func (m *Machine) currentBucket() uint32 {
@@ -86,9 +90,7 @@ func (m *Machine) writeID(repo string, id []byte, x record.ID) *state.DedupBucke
 	b := m.bucketForID(m.state.FindNamespace(namespace.Of(repo)), x.AtMs)
 	key := m.state.Keys.ID(b.ID, repo, id)
 	m.eff.set(key, m.encodeIDRecord(x))
-	if b.Bloom != nil && b.Bloom.Add(state.HashKeySuffix(key[record.IDHashOffset:])) {
-		m.state.LimitFilterMemory()
-	}
+	m.addToBucketFilter(b, state.HashKeySuffix(key[record.IDHashOffset:]))
 	return b
 }
 

@@ -87,7 +87,7 @@
 //	how long a packet is debounced      state/newest.go     DebouncedUntil
 //	a packet that leaves one lane       gap.go              takeFromLane
 //	a grant within the group's limits   limits.go           chargeLease; Allowance in state/limits.go
-//	when an unordered repository ends   unordered.go        expireUnordered
+//	when an unordered repository ends   finished.go         canFinish; expireUnordered in unordered.go
 //
 // # State
 //

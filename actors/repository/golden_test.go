@@ -174,7 +174,7 @@ func goldenRecords() []goldenRecord {
 		{"value/redriven-delayed", delayed.Append(nil)},
 		{"value/lane-renewed", renewedLane.Append(nil)},
 		{"value/lane-renewed-twice", renewedTwice.Append(nil)},
-	}, slices.Concat(costlyRecords(g), eraseRecords(), combinedRecords())...)
+	}, slices.Concat(costlyRecords(g), eraseRecords(), combinedRecords(), finishedRecords())...)
 }
 
 // Durable formats do not change by accident. An older build's data must stay readable, or the
@@ -249,7 +249,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 				t.Errorf("%s cut at %d decodes", g.name, n)
 			}
 		}
-		future := append([]byte{record.Version1 + 1}, g.bytes[1:]...)
+		future := append([]byte{record.Version1 + 2}, g.bytes[1:]...)
 		if err := make().Decode(future); err == nil {
 			t.Errorf("%s of a newer version decodes", g.name)
 		}

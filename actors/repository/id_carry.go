@@ -40,6 +40,12 @@ func (m *Machine) retireBuckets(limit int) error {
 			return err
 		}
 		id := b.ID
+		m.state.Forgotten += b.Finished
+		if m.state.FinishedSeq != 0 { // otherwise the touched records must be stored later, as older builds do
+			if err := m.uncacheFinished(); err != nil {
+				return err
+			}
+		}
 		m.deleteBucket(id)
 		if b.IsShared() {
 			m.eff.delete(m.state.Keys.SharedBucket(id))

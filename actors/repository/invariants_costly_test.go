@@ -3,6 +3,7 @@ package repository
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
@@ -170,14 +171,33 @@ func (c *stateRecount) checkAccount(g *state.Group) {
 // checkUnordered checks that every unordered repository is scheduled for deletion. A deleted repository may remain
 // in the age index until the next sweep, if an earlier sweep has moved its record.
 func (c *stateRecount) checkUnordered() {
-	for name := range c.repos {
-		if wire.IsUnorderedRepo(name) && !c.isDropped(name) && c.keys[record.TableExpiry][indexTarget{name: name}] == 0 {
-			c.t.Fatalf("%q is not in the expiry index", name)
+	for name, r := range c.repos {
+		checked := c.keys[record.TableExpiry][indexTarget{name: name}] > 0
+		if wire.IsUnorderedRepo(name) && !c.isDropped(name) && (checked == r.Unchecked || r.Unchecked && r.RetainedPackets() == 0) {
+			c.t.Fatalf("%q is in the expiry index: %v; its record is %+v", name, checked, r.Repo)
 		}
 	}
+	c.checkFinished()
 	for x := range c.keys[record.TableAge] {
 		if wire.IsUnorderedRepo(x.name) && c.keys[record.TableAge|0x80][x] == 0 {
 			delete(c.keys[record.TableAge], x)
+		}
+	}
+}
+
+// checkFinished checks that a finished repository has one record, and that only ids and results name it.
+func (c *stateRecount) checkFinished() {
+	for key := range c.rep.state.all() {
+		if key[2] != record.TableFinished {
+			continue
+		}
+		// A postponed deadline may remain for a minute, and so may the checks of an erase that came after the name was forgotten.
+		allowed := []byte{record.TableID, record.TableResult, record.TableDeadline, record.TableCancelled, record.TableRecheck}
+		name := key[record.IDHashOffset:]
+		for k := range c.rep.state.all() {
+			if k != key && strings.Contains(k, name) && !slices.Contains(allowed, k[2]) && (name[0] == 0xff || !strings.Contains(k[3:], "\xff\x00\xff\x00\xff")) {
+				c.t.Fatalf("%q is finished, and has the record %x", name, k)
+			}
 		}
 	}
 }

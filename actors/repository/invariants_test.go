@@ -224,7 +224,7 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		if repo := name(); !c.isDropped(repo) {
 			c.note(table, indexTarget{name: repo, rest: string(k)})
 		}
-	case record.TableID, record.TableResult:
+	case record.TableID, record.TableResult, record.TableFinished:
 		b := binary.BigEndian.Uint32(k)
 		if k = k[4:]; table == record.TableResult {
 			group()

@@ -54,7 +54,7 @@ func (m *Machine) storeLane(g *state.Group, r *state.Repo, l *state.Lane) error 
 	}
 	if l.Dirty {
 		m.vbuf = l.Append(m.vbuf[:0])
-		m.eff.set(m.state.Keys.Lane(g.Cfg.ID, r.ID), m.vbuf)
+		m.eff.setOrInsert(!l.Unstored, m.state.Keys.Lane(g.Cfg.ID, r.ID), m.vbuf)
 		l.Dirty, l.Unstored = false, false
 	}
 	return nil

@@ -42,6 +42,7 @@ type Machine struct {
 	statsDirty        bool
 	removedGroups     []GroupID // groups whose removal this entry has completed
 	touched           []touchedRecord
+	emptied           []*state.Repo // for finishEmptied
 	touchedGroups     []*state.Group
 	touchedNamespaces []*state.Namespace
 	removedNamespaces []namespace.ID // like removedGroups
@@ -63,6 +64,9 @@ type Machine struct {
 	arrivals  []arrival
 	sweepRuns state.RunCache // for the sweep's iteration, which encloses others
 	vbuf      []byte
+
+	finished    record.Finished
+	finishedBuf []byte
 }
 
 // writeTo directs the Machine's writes to eff, and makes them visible to the Machine's reads. Pass nil to stop writing.
@@ -106,7 +110,13 @@ func (m *Machine) loadMeta() (err error) {
 	for _, x := range [...]struct {
 		kind  byte
 		index *uint64
-	}{{record.MetaApplied, &m.state.Applied}, {record.MetaSpilled, &m.state.Spilled}, {record.MetaLastErase, &m.state.LastErase}, {record.MetaForgottenSeq, &m.state.ForgottenSeq}} {
+	}{
+		{record.MetaApplied, &m.state.Applied},
+		{record.MetaSpilled, &m.state.Spilled},
+		{record.MetaLastErase, &m.state.LastErase},
+		{record.MetaForgottenSeq, &m.state.ForgottenSeq},
+		{record.MetaFinishedSeq, &m.state.FinishedSeq},
+	} {
 		if *x.index, err = m.state.GetIndex(m.state.Keys.Meta(x.kind)); err != nil {
 			return err
 		}

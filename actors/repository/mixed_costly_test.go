@@ -20,11 +20,24 @@ func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 	c.RateLimit, c.RatePeriodMs, c.Budget, c.MaxInFlight = x.oneOf(0, 0, 0, 5), x.oneOf(0, minute), x.oneOf(0, 0, 0, 10), x.oneOf(0, 0, 0, 2)
 }
 
+const mixedUnorderedIDs = 3
+
+// workOffUnordered publishes an unordered packet, which all groups then settle if they can. Random commands alone
+// would hardly ever finish a repository.
+func (x *mixedRun) workOffUnordered() {
+	id, packetID := namespace.ID(x.rng.IntN(mixedNamespaces)), fmt.Sprint(x.rng.IntN(mixedUnorderedIDs))
+	repo := id.Qualify(wire.UnorderedRepo(fmt.Sprint("r", x.rng.IntN(2)), packetID))
+	x.do(publishOf(repo, x.packet()))
+	for _, g := range x.groups[int(id)*mixedGroups:][:mixedGroups] {
+		x.take(g, repo)
+	}
+}
+
 // anyRepo returns a random repository of a namespace. It rarely picks unordered repositories, so that they have time to expire.
 func (x *mixedRun) anyRepo(id namespace.ID) string {
 	name := fmt.Sprint("r", x.rng.IntN(2))
 	if x.isCostly() && x.rng.IntN(5) == 0 {
-		name = wire.UnorderedRepo(name, "id")
+		name = wire.UnorderedRepo(name, fmt.Sprint(x.rng.IntN(mixedUnorderedIDs)))
 	}
 	return id.Qualify(name)
 }

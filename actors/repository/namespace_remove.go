@@ -33,7 +33,7 @@ func (m *Machine) applyDropNamespace(body []byte) error {
 	if ns == nil || id == namespace.Default {
 		return nil
 	}
-	if err := m.storeTouched(); err != nil { // store this entry's changes to the groups' lanes
+	if err := m.uncacheFinished(); err != nil { // also stores this entry's changes to the groups' lanes
 		return err
 	}
 	m.flushAgeIndex()
@@ -159,6 +159,7 @@ func (m *Machine) deleteRepo(r *state.Repo) error {
 		return err
 	}
 	m.eff.delete(m.state.Keys.Repo(r.ID))
+	m.state.RepoFilter.Deleted++
 	r.Stored = false // keeps it out of the record cache
 	m.state.Repos.Evict(r)
 	m.state.Repos.Put(m.state.Repos.Allocate(r.FilterHash, []byte(r.ID)))
@@ -179,6 +180,9 @@ func (m *Machine) keyPrefixes(ns *state.Namespace) [][]byte {
 	}
 	for b := range m.state.BucketsOf(ns) {
 		list = append(list, record.AppendEscapedPrefix(state.CloneKey(m.state.Keys.IDBucket(b.ID)), id))
+		if m.state.FinishedSeq != 0 {
+			list = append(list, record.AppendEscapedPrefix(state.CloneKey(m.state.Keys.FinishedBucket(b.ID)), id))
+		}
 	}
 	slices.SortFunc(list, bytes.Compare)
 	return list

@@ -92,6 +92,7 @@ const (
 	LevelCostly        = record.LevelCostly
 	LevelPacked        = record.LevelPacked
 	LevelCombined      = record.LevelCombined
+	LevelFinished      = record.LevelFinished
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )

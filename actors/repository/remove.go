@@ -27,7 +27,7 @@ func (m *Machine) applyDropGroup(body []byte) error {
 	if g == nil {
 		return nil
 	}
-	if err := m.storeTouched(); err != nil { // store this entry's changes to the group's lanes
+	if err := m.uncacheFinished(); err != nil { // also stores this entry's changes to the group's lanes
 		return err
 	}
 	m.dropGroup(g)

@@ -34,6 +34,7 @@ func (m *Machine) storeUnprocessed(g *state.Group, r *state.Repo, seqs []Seq, x 
 	until := m.state.LogTimeMs + m.longestIDMs(r)
 	bucket := m.bucketForResult(g.Namespace, until)
 	m.keepBucketUntil(bucket, until)
+	m.noteResult(r, until)
 	x.Flags, x.UntilMs = record.ResultSkipped, until
 	m.vbuf = x.Append(m.vbuf[:0])
 	for _, seq := range seqs {

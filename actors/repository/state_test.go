@@ -164,6 +164,9 @@ func (c *testCluster) unpacked(ref Ref, stored []byte) string {
 // index and the manifests.
 func (c *testCluster) compare() {
 	c.t.Helper()
+	if len(c.replicas) == 1 {
+		return
+	}
 	a, b := c.replicas[0].state.first(), c.replicas[1].state.first()
 	for a = a.logical(); a != nil; a = a.next[0].logical() {
 		if b = b.logical(); b == nil || a.key != b.key || string(a.value) != string(b.value) {

@@ -129,6 +129,7 @@ func (m *Machine) sweepRepo(r *state.Repo, at int64, limit int) (ended int, err 
 		ended += n
 		oldest = min(oldest, next)
 	}
+	m.scheduleCheck(r) // finishRepo would not find the moved age record
 	r.AgeIndexMs = 0
 	if r.RetainedPackets() > 0 {
 		r.AgeIndexMs = oldest

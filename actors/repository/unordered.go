@@ -14,13 +14,20 @@ import (
 
 // Each unordered packet has its own repository (wire.UnorderedRepo). Normal repositories keep their records
 // for ever, so that no sequence is used twice. An unordered repository is deleted once no record refers to
-// its sequences. Its first packet adds a record with the packet's id to the expiry index.
+// its sequences. This file has the expiry checks that decide it. From LevelFinished on, most repositories need no
+// check: see finished.go. Below that level, the first packet adds a check with the packet's id to the expiry index.
 
 // beginUnordered prepares the repository of an unordered packet. A deleted repository may have had the same name, and workers identify a
 // packet by name and sequence. So from LevelCombined on, the sequences start above those of all deleted repositories.
 func (m *Machine) beginUnordered(r *state.Repo, packetID []byte) {
-	m.eff.set(m.state.Keys.Expiry(m.state.LogTimeMs+m.state.DedupWindowMs(r.ID), 0, r.ID, 0), packetID)
+	if r.Unchecked = m.state.LevelFinished(); !r.Unchecked {
+		m.storeFirstCheck(r, packetID)
+	}
 	r.LastSeq = Seq(m.state.ForgottenSeq)
+}
+
+func (m *Machine) storeFirstCheck(r *state.Repo, packetID []byte) {
+	m.eff.set(m.state.Keys.Expiry(m.state.LogTimeMs+m.state.DedupWindowMs(r.ID), 0, r.ID, 0), packetID)
 }
 
 // Below LevelCombined, the sequences of deleted unordered repositories were not recorded. unrecordedSeqs is assumed to exceed them
@@ -37,6 +44,12 @@ func (m *Machine) raiseForgottenSeq(seq Seq) {
 // unorderedAgeID identifies an unordered repository's own record in the age index. The record is not shared
 // with other repositories, because it must be found and deleted together with this repository.
 func unorderedAgeID(r *state.Repo) ageID { return ageID{xxhash.Sum64String(r.ID), math.MaxUint32} }
+
+func (m *Machine) deleteUnorderedAge(ns *state.Namespace, r *state.Repo) {
+	if r.AgeIndexMs != 0 {
+		m.storeRemainingAges(&ageRecord{ns: ns.Cfg.ID, key: m.ageKey(ns, r.AgeIndexMs, unorderedAgeID(r))})
+	}
+}
 
 // runExpiries runs the due checks in the expiry index, up to the given limit.
 func (m *Machine) runExpiries(limit int) error {
@@ -123,12 +136,12 @@ func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID [
 	if found || err != nil {
 		return known.AtMs + m.state.DedupWindowMs(r.ID), err
 	}
-	scan := func(key []byte, expiry func(v []byte) (int64, bool)) {
-		if prefix := state.WithoutSeq(key); err == nil {
+	scan := func(prefix []byte, expiry func(v []byte) (int64, bool)) {
+		if err == nil {
 			err = state.ScanChecked(m.state.Scan, prefix, storage.PrefixEnd(prefix), func(k, v []byte) (bool, error) {
 				ms, ok := expiry(v)
 				if untilMs = max(untilMs, ms); !ok {
-					return false, state.Corrupt(k, "result or output")
+					return false, state.Corrupt(k, "id, result or output")
 				}
 				return true, nil
 			})
@@ -136,7 +149,7 @@ func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID [
 	}
 	for _, x := range r.Lanes { // isInUse has loaded the lanes of all groups
 		if x.Lane.OutputThrough != 0 && m.state.Group(x.Group) != nil {
-			scan(m.state.Keys.Output(x.Group, r.ID, 0), func(v []byte) (int64, bool) {
+			scan(state.WithoutSeq(m.state.Keys.Output(x.Group, r.ID, 0)), func(v []byte) (int64, bool) {
 				var o record.Output
 				ok := o.Decode(v) == nil
 				return max(o.UntilMs, m.state.LogTimeMs) + 1, ok // the repository must expire after the output
@@ -144,8 +157,15 @@ func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID [
 		}
 	}
 	for b := range m.state.BucketsOf(ns) {
+		if len(packetID) == 0 && m.state.LevelFinished() { // scheduleCheck does not know the id
+			scan(state.CloneKey(m.state.Keys.ID(b.ID, r.ID, nil)), func(v []byte) (int64, bool) {
+				var id record.ID
+				ok := id.Decode(v) == nil
+				return id.AtMs + int64(ns.Limits.DedupWindowMs), ok
+			})
+		}
 		for i := 0; i < len(ns.Groups) && b.UntilMs > m.state.LogTimeMs; i++ {
-			scan(m.state.Keys.Result(b.ID, ns.Groups[i].Cfg.ID, r.ID, 0), func(v []byte) (int64, bool) {
+			scan(state.WithoutSeq(m.state.Keys.Result(b.ID, ns.Groups[i].Cfg.ID, r.ID, 0)), func(v []byte) (int64, bool) {
 				o, ok := record.DecodeOutcome(v)
 				return o.UntilMs, ok
 			})
@@ -173,9 +193,7 @@ func (m *Machine) forgetRepo(ns *state.Namespace, r *state.Repo) error {
 			m.eff.delete(m.state.Keys.Lane(g.Cfg.ID, r.ID))
 		}
 	}
-	if r.AgeIndexMs != 0 {
-		m.storeRemainingAges(&ageRecord{ns: ns.Cfg.ID, key: m.ageKey(ns, r.AgeIndexMs, unorderedAgeID(r))})
-	}
+	m.deleteUnorderedAge(ns, r)
 	m.state.Forgotten++
 	m.raiseForgottenSeq(r.LastSeq)
 	if err := m.deleteRepo(r); err != nil {

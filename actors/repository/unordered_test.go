@@ -21,14 +21,15 @@ func (c *testCluster) maintainFor(ms, stepMs int64) {
 }
 
 func TestUnorderedPacketLeavesNoRecord(t *testing.T) {
-	result := Settle{Results: []SettleResult{leftWith(1, "result")}}
 	type history struct {
 		lastsMs int64
 		run     func(c *testCluster, id namespace.ID, repo string)
 	}
 	for name, x := range map[string]history{
-		"done":   {hour, func(c *testCluster, _ namespace.ID, repo string) { c.settleLease(repo, Settle{}) }},
-		"result": {3 * hour, func(c *testCluster, _ namespace.ID, repo string) { c.settleLease(repo, result) }},
+		"done": {hour, func(c *testCluster, _ namespace.ID, repo string) { c.settleLease(repo, Settle{}) }},
+		"result": {3 * hour, func(c *testCluster, _ namespace.ID, repo string) {
+			c.settleLease(repo, Settle{Results: []SettleResult{leftWith(c.lane(1, repo).Last, "result")}})
+		}},
 		"output": {3 * hour, func(c *testCluster, _ namespace.ID, repo string) {
 			c.write(repo, 0, "x")
 			c.settleLease(repo, Settle{})
@@ -40,7 +41,7 @@ func TestUnorderedPacketLeavesNoRecord(t *testing.T) {
 			c.take(1, repo)
 		}},
 		"past its retention": {11 * hour, func(c *testCluster, _ namespace.ID, repo string) { c.release(1, repo) }},
-		"erased":             {hour, func(c *testCluster, _ namespace.ID, repo string) { c.erase(repo, 1, "id") }},
+		"erased":             {hour, func(c *testCluster, _ namespace.ID, repo string) { c.erase(repo, c.lane(1, repo).Last, "id") }},
 		"kept": {4 * hour, func(c *testCluster, id namespace.ID, repo string) {
 			c.do(setNamespaceOf(id, 2, Limits{KeepMs: 4 * hour}))
 			c.settleLease(repo, Settle{})
@@ -52,19 +53,21 @@ func TestUnorderedPacketLeavesNoRecord(t *testing.T) {
 			c.take(2, repo)
 		}},
 	} {
-		for _, id := range []namespace.ID{namespace.Default, 7} {
+		for i := range 4 {
+			id, level := []namespace.ID{namespace.Default, 7}[i%2], []uint64{LevelCostly, LevelFinished}[i/2]
 			t.Run(name, func(t *testing.T) {
 				c, repo := newCostlyCluster(t), id.Qualify(wire.UnorderedRepo("r", "id"))
 				c.do(together(
 					settings(func(c *Config) {
-						c.Version, c.FeatureLevel, c.RetentionMs, c.DeadRetentionMs, c.ProducerIdleMs = 2, LevelCostly, 5*hour, 6*hour, 2*hour
+						c.Version, c.FeatureLevel, c.RetentionMs, c.DeadRetentionMs, c.ProducerIdleMs = 2, level, 5*hour, 6*hour, 2*hour
 					}),
 					setNamespaceOf(id, 1, Limits{}),
 					setGroupIn(id, 1, func(g *GroupConfig) { g.NewestBy, g.ResultTTLMs = "repo", 3*hour }),
 					setGroupIn(id, 2, func(g *GroupConfig) { g.Filter = Filter{Repos: []string{"r"}, Kinds: []string{"*"}} })))
 				for round := range uint64(2) { // in round two the repository has expired, so the same id is accepted again
-					testkit.Equal(t, "receipt", c.do(publishOf(repo, packetOfKind("id", "a"))).Publish[0], PublishResult{Seq: 1})
-					testkit.Equal(t, "the group with a filter", c.take(2, repo), []Seq{1})
+					seq := Seq(c.first().state.ForgottenSeq + 1)
+					testkit.Equal(t, "receipt", c.do(publishOf(repo, packetOfKind("id", "a"))).Publish[0], PublishResult{Seq: seq})
+					testkit.Equal(t, "the group with a filter", c.take(2, repo), []Seq{seq})
 					c.mustGrant(1, repo, 1)
 					x.run(c, id, repo)
 					c.maintainFor(x.lastsMs-30*minute, 30*minute)

@@ -75,6 +75,7 @@ func (m *Machine) storeResult(g *state.Group, r *state.Repo, priority Priority, 
 	until := m.state.LogTimeMs + int64(cmp.Or(g.Cfg.ResultTTL(x.Kind), m.state.Cfg.ResultTTLMs))
 	bucket := m.bucketForResult(g.Namespace, until)
 	m.keepBucketUntil(bucket, until)
+	m.noteResult(r, until)
 	in := bucket.ID
 	o := record.Outcome{Flags: x.flags(), UntilMs: until, ID: m.state.HashID(x.ID), Data: x.Data}
 	if o.ID == 0 {

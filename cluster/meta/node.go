@@ -83,10 +83,12 @@ const (
 	FeaturePacked = 12
 	// FeatureCombined corrects the rules for combinations of features (actors/repository, LevelCombined).
 	FeatureCombined = 13
+	// FeatureFinished makes unordered packets cheaper (actors/repository, LevelFinished). No request requires this level.
+	FeatureFinished = 14
 )
 
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureCombined} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureFinished} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

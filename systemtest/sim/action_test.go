@@ -64,6 +64,7 @@ const (
 	nextPublished
 	nextRefused
 	repoForgotten
+	repoFinished
 	leaseGrown
 	grantedAhead
 	actionCount
@@ -122,6 +123,7 @@ var actionNames = [actionCount]string{
 	nextPublished:      "next packets published",
 	nextRefused:        "next packets of settlements without effect",
 	repoForgotten:      "unordered packets forgotten",
+	repoFinished:       "unordered packets finished",
 	leaseGrown:         "additions to an open lease",
 	grantedAhead:       "grants ahead that found their lease ended, and started the next",
 }

@@ -61,6 +61,7 @@ func (s settings) costly() settings {
 		s.Nodes, s.Members, s.Replication = 1, 1, 1
 	}
 	s.Growing, s.Combined = r.IntN(2), oneOf(r, 0, 1, 1, 1)
+	s.Finished = s.Combined * oneOf(r, 0, 1, 1)
 	return s
 }
 

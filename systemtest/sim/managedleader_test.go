@@ -128,6 +128,9 @@ func (d *partitionLeader) syncCatalog() {
 		if w.settings.Combined > 0 {
 			c.FeatureLevel = repository.LevelCombined
 		}
+		if w.settings.Combined > 0 && w.settings.Finished > 0 {
+			c.FeatureLevel = repository.LevelFinished
+		}
 		submit(func(b *repository.EntryBuilder) { b.AddConfigure(&c) }, (*entryCheck).raiseLevel)
 	}
 	for _, c := range w.catalog.namespaces {

@@ -31,6 +31,7 @@ const (
 	tableBorrower     = 0x29
 	tableOutput       = 0x2a
 	tableOutputPage   = 0x2b
+	tableFinished     = 0x2f
 )
 
 // allPackets is a limit above the packets of any run.
@@ -46,6 +47,9 @@ type managedModel struct {
 	lastTimes    map[uint64]int64 // by schedule, including deleted ones
 	erased       []erasedPacket
 	healedMs     int64 // the log time at which the faults ended
+
+	finished    map[string]string // the key of each finished repository
+	finishedSeq repository.Seq    // the highest sequence of any repository that was finished
 }
 
 // consumerModel is a consumer group in one partition.
@@ -64,6 +68,7 @@ func newManagedModel() *managedModel {
 	return &managedModel{
 		namespaces: map[namespace.ID]repository.NamespaceConfig{namespace.Default: {}},
 		groups:     map[repository.GroupID]*consumerModel{}, dropped: map[repository.GroupID]bool{}, lastTimes: map[uint64]int64{},
+		finished: map[string]string{},
 	}
 }
 
@@ -107,6 +112,8 @@ type entryCheck struct {
 	outputsSeen   int
 	supersessions []supersession
 	forgotten     []string // the repositories whose records are deleted by this entry
+	finished      []string // the repositories that this entry moves into a bucket
+	dropsBucket   bool     // this entry drops a bucket that may have finished repositories
 	reordered     bool     // a packet was superseded, or published by a settlement
 }
 
@@ -157,6 +164,9 @@ func (o *oracle) checkManaged(g *raftGroup, index uint64, x *proposedEntry, eff 
 	e.supersedeRevoked()
 	e.moveRedriven(eff)
 	e.expire(func(*expiry) bool { return true }) // in the groups that the entry has created
+	if e.dropsBucket {
+		e.forgottenSeq = max(e.forgottenSeq, e.managed.finishedSeq)
+	}
 	for _, repo := range e.forgotten {
 		e.forget(repo)
 	}
@@ -170,6 +180,7 @@ func (o *oracle) checkManaged(g *raftGroup, index uint64, x *proposedEntry, eff 
 	e.noteReleased()
 	e.checkStored()
 	e.checkGroups()
+	e.checkFinished()
 	e.checkLevel(eff)
 }
 

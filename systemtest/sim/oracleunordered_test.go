@@ -13,11 +13,38 @@ import (
 
 // readForgotten collects the repositories whose records are deleted by this entry.
 func (e *entryCheck) readForgotten(eff *repository.Effects) {
+	finished := e.managed.finished
 	eff.Each(func(kind repository.OpKind, key, _ []byte) {
-		if key[2] == tableRepo && kind == repository.OpDelete {
+		switch {
+		case key[2] == tableRepo && kind == repository.OpDelete:
 			e.forgotten = append(e.forgotten, unescapeRepo(key[3:len(key)-2]))
+		case key[2] != tableFinished:
+		case kind == repository.OpDeleteRange:
+			e.dropsBucket = true
+			for _, repo := range slices.Sorted(maps.Keys(finished)) {
+				if strings.HasPrefix(finished[repo], string(key)) {
+					e.forgotten = append(e.forgotten, repo)
+					delete(finished, repo)
+				}
+			}
+		case kind == repository.OpDelete:
+			delete(finished, unescapeRepo(key[7:len(key)-2]))
+		default: // the repository whose record was just deleted has only moved
+			repo := unescapeRepo(key[7 : len(key)-2])
+			e.forgotten, e.finished, finished[repo] = e.forgotten[:len(e.forgotten)-1], append(e.finished, repo), string(key)
 		}
 	})
+}
+
+// checkFinished checks that the repositories which this entry has finished have no packets and no dead letters.
+func (e *entryCheck) checkFinished() {
+	for _, repo := range e.finished {
+		if !isUnordered(repo) || e.holdsPacket(repo) {
+			e.w.violate("%q is finished, although it is ordered or has a packet", repo)
+		}
+		e.managed.finishedSeq = max(e.managed.finishedSeq, e.repos[repo].head)
+		e.w.acted[repoFinished]++
+	}
 }
 
 // The forget method checks that an unordered packet's repository was deleted only when it was no longer needed,

@@ -52,6 +52,7 @@ type settings struct {
 	Costly            int // if 1, a managed run uses level 11 and its features for costly work
 	Growing           int // if 1, a costly run uses level 12, at which leases grow
 	Combined          int // if 1, a costly run uses level 13
+	Finished          int // if 1, a run with Combined uses level 14
 	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
 	Zones, NearMs, FarMs int
 }

@@ -23,4 +23,6 @@ const (
 	LevelPacked = 12
 	// LevelCombined corrects how the features of LevelCostly interact with each other and with older features.
 	LevelCombined = 13
+	// LevelFinished moves an unordered repository into a dedup bucket once its packets are settled.
+	LevelFinished = 14
 )

@@ -121,6 +121,16 @@ func (k *Keys) ID(bucket uint32, repo string, id []byte) []byte {
 	return k.keepKeyBuf(append(AppendRepo(AppendU32(k.Table(TableID), bucket), repo), id...))
 }
 
+// FinishedBucket returns the prefix of a bucket's Finished records.
+func (k *Keys) FinishedBucket(bucket uint32) []byte {
+	return k.keepKeyBuf(AppendU32(k.Table(TableFinished), bucket))
+}
+
+// Finished returns the key of a Finished record. The name starts at IDHashOffset.
+func (k *Keys) Finished(bucket uint32, repo string) []byte {
+	return k.keepKeyBuf(AppendRepo(k.FinishedBucket(bucket), repo))
+}
+
 // Ready returns the key of a lane in the ready index.
 func (k *Keys) Ready(g GroupID, r Priority, ready int64, repo string) []byte {
 	return k.keepKeyBuf(AppendRepo(AppendU64(append(AppendU32(k.Table(TableReady), uint32(g)), byte(r)), uint64(ready)), repo))

@@ -26,8 +26,14 @@ type Repo struct {
 	Inline        InlineRuns
 	Takers        *Takers // nil: no group with a filter by kind has unsettled packets
 	HasWaitingIDs bool    // the repository has records in the table of waiting ids
-	Producers     ProducerSet
+	// Unchecked marks an unordered repository that has no record in the expiry index, and so can become Finished.
+	Unchecked      bool
+	ResultsUntilMs int64 // when its last result expires; set only if Unchecked is true
+	Producers      ProducerSet
 }
+
+// uncheckedVersion replaces Version1 in the record of an Unchecked repository, because no flag is free.
+const uncheckedVersion = 2
 
 // RetainedPackets returns the number of packets of all priorities.
 func (r *Repo) RetainedPackets() (n uint64) {
@@ -70,7 +76,11 @@ func (r *Repo) flags() (f byte) {
 // stores times as deltas.
 func (r *Repo) Append(b []byte) []byte {
 	flags := r.flags()
-	b = append(b, Version1, flags)
+	if r.Unchecked {
+		b = binary.AppendUvarint(append(b, uncheckedVersion, flags), uint64(r.ResultsUntilMs))
+	} else {
+		b = append(b, Version1, flags)
+	}
 	b = binary.AppendUvarint(b, uint64(r.LastSeq))
 	b = binary.AppendUvarint(b, r.Bytes)
 	b = binary.AppendUvarint(b, uint64(r.AgeIndexMs))
@@ -98,8 +108,13 @@ func (r *Repo) Append(b []byte) []byte {
 // producer's name, the string is reused: many repositories have the same producer.
 func (r *Repo) Decode(b []byte) error {
 	d := decode.New(b)
-	d.Version(Version1)
+	if r.Unchecked = d.Tag(uncheckedVersion); !r.Unchecked {
+		d.Version(Version1)
+	}
 	flags := d.Byte()
+	if r.Unchecked {
+		r.ResultsUntilMs = int64(d.Uvarint())
+	}
 	r.HasWaitingIDs = flags&repoHasWaitingIDs != 0
 	r.Producers.HasOthers = flags&repoHasOtherProducers != 0
 	r.LastSeq, r.Bytes, r.AgeIndexMs = Seq(d.Uvarint()), d.Uvarint(), int64(d.Uvarint())

@@ -51,6 +51,7 @@ const (
 	TableExpiry           = 0x2c // the times of the expiry checks for live outputs and unordered repositories
 	TableDetached         = 0x2d // this table and the next are local to the replica, like the spill
 	TableDetachedRange    = 0x2e
+	TableFinished         = 0x2f // requires LevelFinished
 	TableCount            = 0x30 // above every table
 )
 
@@ -68,6 +69,7 @@ const (
 	MetaCarry        = 'k'
 	MetaNewRetention = 'r'
 	MetaForgottenSeq = 'u'
+	MetaFinishedSeq  = 'w'
 )
 
 // The kinds of record that refer to a payload.

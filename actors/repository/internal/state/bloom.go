@@ -120,11 +120,24 @@ func (s *bloomSegment) mayContain(h uint64) bool {
 	return true
 }
 
+// RepoFilterCapacity is the initial capacity of the repository filter, which takes 128 KiB. It is
+// large because a lookup of a new repository probes every segment.
+const RepoFilterCapacity = 1 << 16
+
 // KeyFilter detects keys that are certainly absent from one part of the state. It only avoids reads, and never
 // changes a decision of Apply.
 type KeyFilter struct {
 	Bloom    *Bloom // the keys that this process added or loaded; nil: dropped to save memory
 	Complete bool   // true if Bloom contains all keys; otherwise any key may exist
+	Deleted  int    // how many of Bloom's keys were deleted since
+}
+
+// minStaleKeys is the number of deleted keys below which a filter is not worth loading again.
+const minStaleKeys = 1 << 15
+
+// IsStale reports whether the filter should be loaded again, because most of its keys were deleted.
+func (s *KeyFilter) IsStale() bool {
+	return s.Complete && s.Deleted >= minStaleKeys && s.Deleted > s.Bloom.Keys/2
 }
 
 // MayContain reports whether the key may exist, so that the state must be read.

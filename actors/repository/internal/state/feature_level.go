@@ -17,3 +17,5 @@ func (st *Partition) LevelInstantMarks() bool { return st.Cfg.FeatureLevel >= re
 func (st *Partition) LevelCostly() bool { return st.Cfg.FeatureLevel >= record.LevelCostly }
 
 func (st *Partition) LevelCombined() bool { return st.Cfg.FeatureLevel >= record.LevelCombined }
+
+func (st *Partition) LevelFinished() bool { return st.Cfg.FeatureLevel >= record.LevelFinished }

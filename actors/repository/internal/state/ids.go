@@ -224,6 +224,7 @@ func (w *WaitCheck) ListRedriven() error {
 type DedupBucket struct {
 	record.Bucket
 	KeyFilter
+	Finished uint64 // the number of repositories finished into it since the Machine was loaded
 }
 
 // HashID returns the hash of a packet id for a new record, or 0 below LevelCombined.

@@ -47,6 +47,7 @@ type Partition struct {
 	ErasedIDs         record.ErasedIDs
 	Forgotten         uint64 // the number of unordered repositories deleted since the Machine was loaded
 	ForgottenSeq      uint64 // an upper bound on the sequences of deleted unordered repositories
+	FinishedSeq       uint64 // the highest sequence of any repository that was finished
 	SpillSurvey       SpillSurvey
 	LastDetached      storage.DetachedRange // the range that the next detached entry may extend, or zero
 	Released          ReleasedEntries

@@ -16,9 +16,11 @@ type Repo struct {
 	audience *Audience // the cached result of AudienceOf
 
 	Touched         bool
-	referenced      bool        // the CLOCK flag: used since the last eviction pass
-	evictedRecently bool        // it was loaded again shortly after an eviction
-	Stored          bool        // it has a record
+	referenced      bool // the CLOCK flag: used since the last eviction pass
+	evictedRecently bool // it was loaded again shortly after an eviction
+	Stored          bool // it has a record
+	Finished        bool // it has no record of its own, and was loaded from the bucket FinishedIn
+	FinishedIn      uint32
 	Lanes           []groupLane // sorted by group
 	Cost            int         // approximate bytes of memory
 	prev, Next      *Repo       // in the cache's list

@@ -28,8 +28,10 @@ func (st *Partition) findRepo(id []byte) (*Repo, uint64, error) {
 	}
 	hash := st.HashRepo(id)
 	record, recently := st.Repos.Records.take(hash, id)
-	if record == nil && !st.RepoFilter.MayContain(hash) {
-		return nil, hash, nil
+	if record == nil {
+		if r, err := st.findFinished(id, hash); r != nil || err != nil || !st.RepoFilter.MayContain(hash) {
+			return r, hash, err
+		}
 	}
 	r := st.Repos.Allocate(hash, id)
 	r.evictedRecently = recently
@@ -48,6 +50,9 @@ func (st *Partition) findRepo(id []byte) (*Repo, uint64, error) {
 // r empty if there is none.
 func (st *Partition) readRepo(r *Repo, record []byte) (err error) {
 	if r.Stored = record != nil; !r.Stored {
+		if !st.RepoFilter.MayContain(r.FilterHash) {
+			return nil
+		}
 		if record, r.Stored, err = st.Reader.Get(st.Keys.Repo(r.ID)); err != nil || !r.Stored {
 			return err
 		}
@@ -71,7 +76,7 @@ func (st *Partition) HashRepo(id []byte) uint64 {
 }
 
 // PeekRepo reads a repository without changing the caches, for passes over many inactive repositories. The result is read-only and valid
-// until the next call.
+// until the next call. A finished repository may be returned as empty.
 func (st *Partition) PeekRepo(id []byte) (*Repo, error) {
 	if r := st.Repos.Peek(id); r != nil {
 		return r, nil

@@ -19,7 +19,8 @@ type FilterLoader struct {
 	bucket      uint32
 	forRepos    bool // false: for the ids of bucket
 	next, upper []byte
-	hashOffset  int // where the hashed part of a key starts
+	thenFrom    []byte // the prefix of the keys that are read after upper, or nil
+	hashOffset  int    // where the hashed part of a key starts
 	hashes      []uint64
 	filter      *state.Bloom
 	maxKeys     int  // what fits into the memory limit
@@ -44,10 +45,14 @@ func (m *View) NextFilterLoader() *FilterLoader {
 		}
 		left -= b.Bytes()
 		if !b.Complete {
-			return &FilterLoader{
+			l := &FilterLoader{
 				machine: m, bucket: b.ID, hashOffset: record.IDHashOffset, filter: state.NewBloom(0), maxKeys: max(left, 0) * 8 / state.BloomBitsPerKey,
 				next: state.CloneKey(m.state.Keys.IDBucket(b.ID)), upper: state.CloneKey(m.state.Keys.IDBucket(b.ID + 1)),
 			}
+			if m.state.FinishedSeq != 0 {
+				l.thenFrom = state.CloneKey(m.state.Keys.FinishedBucket(b.ID))
+			}
+			return l
 		}
 	}
 	return nil
@@ -78,6 +83,8 @@ func (l *FilterLoader) Read(r state.Reader, limit int) (more bool, err error) {
 	case err != nil || more:
 	case l.tooMany:
 		l.filter, l.hashes = state.NewBloom(0), nil
+	case l.thenFrom != nil:
+		l.next, l.upper, l.thenFrom, more = l.thenFrom, storage.PrefixEnd(l.thenFrom), nil, true
 	default: // build the segment here, because InstallFilter blocks Apply
 		l.filter.AddAll(l.hashes)
 		l.hashes = nil
@@ -123,8 +130,15 @@ func (m *View) filterFor(l *FilterLoader) *state.KeyFilter {
 	return nil
 }
 
+// HasStaleFilter reports whether [View.NextFilterLoader] would replace the repository filter, because most of its
+// repositories were deleted. Otherwise unordered packets would fill the filter until it is dropped.
+func (m *View) HasStaleFilter() bool { return m.state.RepoFilter.IsStale() }
+
 // repoFilterLoader returns nil if the repository filter is complete or was dropped.
 func (m *View) repoFilterLoader() *FilterLoader {
+	if m.HasStaleFilter() {
+		m.state.RepoFilter = state.KeyFilter{Bloom: state.NewBloom(state.RepoFilterCapacity)}
+	}
 	if m.state.RepoFilter.Complete || m.state.RepoFilter.Bloom == nil {
 		return nil
 	}

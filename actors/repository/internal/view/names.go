@@ -2,6 +2,8 @@ package view
 
 import (
 	"bytes"
+	"slices"
+	"strings"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
@@ -27,17 +29,45 @@ func (m *View) ReposByName(ns namespace.ID, prefix, after string, limit int) (li
 	if bytes.Compare(lower, upper) >= 0 {
 		return nil, nil
 	}
+	list, err = m.appendNamed(nil, lower, upper, limit)
+	if m.state.FinishedSeq == 0 {
+		return list, err
+	}
+	for b := range m.state.BucketsOf(m.state.Namespace(ns)) {
+		if err != nil {
+			break
+		}
+		if len(list) == limit { // later names cannot enter the list
+			upper = state.CloneKey(m.state.Keys.Repo(list[limit-1].Name))
+		}
+		bucket := m.state.Keys.FinishedBucket(b.ID)
+		from, to := slices.Concat(bucket, lower[record.RepoHashOffset:]), slices.Concat(bucket, upper[record.RepoHashOffset:])
+		list, err = m.appendNamed(list, from, to, len(list)+limit)
+		slices.SortFunc(list, func(a, b NamedRepo) int { return strings.Compare(a.Name, b.Name) })
+		list = list[:min(len(list), limit)]
+	}
+	return list, err
+}
+
+// appendNamed appends the repositories in a range of record.TableRepo or record.TableFinished, until the list has the given length.
+func (m *View) appendNamed(list []NamedRepo, lower, upper []byte, length int) ([]NamedRepo, error) {
 	var r record.Repo
-	err = state.ScanChecked(m.state.Reader.Scan, lower, upper, func(k, v []byte) (bool, error) {
+	var finished record.Finished
+	err := state.ScanChecked(m.state.Reader.Scan, lower, upper, func(k, v []byte) (bool, error) {
+		nameAt, valid := record.RepoHashOffset, true
+		if k[2] == record.TableFinished {
+			valid = finished.Decode(v) == nil
+			nameAt, v = min(record.IDHashOffset, len(k)), finished.Repo
+		}
 		r = r.Emptied()
-		name, _, ok := record.SplitRepo(k[record.RepoHashOffset:])
-		if !ok || r.Decode(v) != nil {
+		name, _, ok := record.SplitRepo(k[nameAt:])
+		if !valid || !ok || r.Decode(v) != nil {
 			return false, state.Corrupt(k, "repository")
 		}
 		if r.LastSeq > 0 {
 			list = append(list, NamedRepo{string(name), r.LastSeq, r.RetainedPackets(), r.HasWaitingIDs})
 		}
-		return len(list) < limit, nil
+		return len(list) < length, nil
 	})
 	return list, err
 }
