@@ -261,7 +261,10 @@ func (e *entryCheck) checkSupersessions() {
 			continue
 		}
 		status, err := e.m.PacketStatus(x.group, []byte(x.repo), x.seq, e.timeMs)
-		if e.w.must(err); status.State != repository.StateSuperseded || status.Successor != x.successor {
+		e.w.must(err)
+		// After a seek and a redrive, a packet can wait under two sequences. Its status is then that of the redriven copy.
+		copyWaits := status.State == repository.StateWaiting && status.Seq > x.seq && r.origin(status.Seq) == x.seq
+		if !copyWaits && (status.State != repository.StateSuperseded || status.Successor != x.successor) {
 			e.w.violate("%s is superseded by %d, and is %+v in group %d", r.bySeq[x.seq], x.successor, status, x.group)
 		}
 	}
