@@ -31,7 +31,7 @@ func TestLeasesOfADeepLaneGrow(t *testing.T) {
 	}{
 		"not asked for":       {cfg: SessionConfig{Credit: 100}, last: 4},
 		"spare credit":        {cfg: SessionConfig{Credit: 100, LargeLeases: true}, last: 32},
-		"half of the credit":  {cfg: SessionConfig{Credit: 20, LargeLeases: true}, last: 10},
+		"3/4 of the credit":   {cfg: SessionConfig{Credit: 20, LargeLeases: true}, last: 15},
 		"no spare credit":     {cfg: SessionConfig{Credit: 4, LargeLeases: true}, last: 4},
 		"extra packets":       {cfg: both, last: 32},
 		"half a second":       {cfg: both, each: 50 * time.Millisecond, last: 10},

@@ -30,7 +30,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 	cb.preferOwnRepos(s)
 	for {
 		s.mu.Lock()
-		budget, sizes, leaseMs, requester := 0, s.grantSizes(), s.leaseMs, s.conn
+		budget, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs, s.conn
 		if s.conn != nil && !s.draining {
 			budget = s.reserve(s.g.service.cfg.MaxCredit)
 		}
@@ -51,7 +51,7 @@ func (s *session) requestGrants(cb *commandBatch) {
 			for i+n < len(cb.picked) && cb.picked[i+n].leader == cb.picked[i].leader {
 				n++
 			}
-			left = s.grantPicked(cb, cb.picked[i:i+n], requester, left, sizes, leaseMs, len(cb.picked)-i-n)
+			left = s.grantPicked(cb, cb.picked[i:i+n], requester, left, size, leaseMs, len(cb.picked)-i-n)
 			i += n
 		}
 		s.unreserve(requester, left)
@@ -89,7 +89,7 @@ func (s *session) passOnWakeup() {
 // credit. It reads the lanes first, so that a grant reserves no more credit than it needs and a
 // leased lane costs no command. laterPicks is the number of picked lanes in other partitions that
 // still need credit.
-func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *Connection, credit int, sizes lease.Sizes, leaseMs uint32, laterPicks int) (left int) {
+func (s *session) grantPicked(cb *commandBatch, picks []pickedLane, requester *Connection, credit int, size lease.Size, leaseMs uint32, laterPicks int) (left int) {
 	pl, now := picks[0].leader, s.g.service.cfg.NowMs()
 	cb.previews = cb.previews[:0]
 	err := pl.partition.View(func(m *repository.View) error {
@@ -114,7 +114,7 @@ picking:
 			s.returnTurn(p.lane.Priority)
 			continue
 		case cb.previews[next].waiting > 0:
-			n := sizes.Credit(cb.previews[next].waiting, credit, len(picks)-next-1+laterPicks+max(int(s.readyLanes()), 0))
+			n := size.Credit(cb.previews[next].waiting, credit, len(picks)-next-1+laterPicks+max(int(s.readyLanes()), 0))
 			inTurn := cb.previews[next].mixedPriorities
 			if limited {
 				admitted, x, err := pl.admit(p.w, p.lane, n, len(picks)-next-1, inTurn)
@@ -127,7 +127,7 @@ picking:
 				}
 				s.addAdmittedGrant(cb, p, requester, n, leaseMs, inTurn, &x)
 			} else {
-				s.addGrant(cb, p, requester, grantSize{n, sizes.Packets(n)}, leaseMs, inTurn)
+				s.addGrant(cb, p, requester, grantSize{n, size.Packets(n)}, leaseMs, inTurn)
 			}
 			credit -= n
 			cb.averagePackets += n - cb.averagePackets>>4
@@ -179,9 +179,9 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 	}
 	pl := l.leader
 	s.mu.Lock()
-	n, sizes, leaseMs, requester := 0, s.grantSizes(), s.leaseMs, s.conn
+	n, size, leaseMs, requester := 0, s.leaseSize(s.g.cfg.Load().MaxBatch), s.leaseMs, s.conn
 	if s.conn != nil && !s.draining {
-		n = s.reserve(sizes.Credit(sizes.Large, s.freeCredit(), 0))
+		n = s.reserve(size.Credit(size.Lease, s.freeCredit(), 0))
 	}
 	s.reserved += n
 	s.mu.Unlock()
@@ -211,7 +211,7 @@ func (s *session) continueLane(cb *commandBatch, l *openLease) {
 		s.continueLimited(cb, &pickedLane{pl, w, lane, term}, requester, n, leaseMs, l.hasOtherPriorities)
 		return
 	}
-	s.addGrant(cb, &pickedLane{pl, w, lane, term}, requester, grantSize{n, sizes.Packets(n)}, leaseMs, l.hasOtherPriorities)
+	s.addGrant(cb, &pickedLane{pl, w, lane, term}, requester, grantSize{n, size.Packets(n)}, leaseMs, l.hasOtherPriorities)
 }
 
 // grantSize is the credit that is reserved for a grant, and the grant's limit. Packets beyond the

@@ -103,18 +103,18 @@ func (s *session) growLeases(cb *commandBatch) {
 // the grant's size and the sequence of the lease's current last packet. The caller holds s.mu.
 func (s *session) reserveGrowth(l *openLease) (n grantSize, after repository.Seq) {
 	s.withdrawGrowth(l)
-	sizes := s.grantSizes()
+	size, allowed := s.leaseSize(maxGrownLease), growthAllowed(s.g.cfg.Load())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.growth = growthIdle
-	if !l.canGrow() {
+	if !allowed || !l.canGrow() {
 		return grantSize{}, 0
 	}
-	size := l.batch.Len()
+	packets := l.batch.Len()
 	if l.batch.StepCompletesLease() { // the grant is applied after the lease's last settlement, so it starts a new lease
-		size = 0
+		packets = 0
 	}
-	if n.credit, n.packets = sizes.Growth(size, l.batch.Held(), s.freeCredit()); n.credit > 0 {
+	if n.credit, n.packets = size.Growth(packets, l.batch.Held(), s.freeCredit()); n.credit > 0 {
 		s.reserved += s.reserve(n.credit)
 		l.growth = growthInFlight
 	}

@@ -13,12 +13,15 @@ import (
 // turn sooner.
 const batchLeaseDivisor = 4
 
+// maxGrownLease limits the packets of a growing lease, because the leader and the entry node keep a record of each packet.
+const maxGrownLease = 2048
+
 // workerSpeed estimates a worker's speed from its recent leases. No other lock is taken under its
 // lock.
 type workerSpeed struct {
 	mu sync.Mutex
 	lease.SpeedEstimator
-	large lease.LargeLeaseLimit
+	sizer lease.Sizer
 }
 
 // batchSize returns the packet limit of the worker's next grant. The caller holds s.mu.
@@ -29,21 +32,17 @@ func (s *session) batchSize() uint32 {
 	return uint32(v.BatchSize(time.Duration(s.leaseMs)*time.Millisecond/batchLeaseDivisor, int(s.maxBatch)))
 }
 
-// grantSizes returns the limits of the worker's next grants. The caller holds s.mu.
-func (s *session) grantSizes() lease.Sizes {
-	batch := int(s.batchSize())
+// leaseSize returns the size of the worker's leases, up to the given limit. For a new lease the limit is the group's
+// MaxBatch. The caller holds s.mu.
+func (s *session) leaseSize(limit uint64) lease.Size {
+	batch, c, v := int(s.batchSize()), s.g.cfg.Load(), &s.worker.speed
 	if !s.largeLeases || batch < int(s.maxBatch) {
-		return lease.Sizes{Batch: batch, Large: batch}
+		limit = uint64(batch)
 	}
-	c, v := s.g.cfg.Load(), &s.worker.speed
 	extra := s.extraPackets && c.RateLimit == 0 && c.WorkerRate == 0 // rate limits take their tokens with the credit
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	sizes := v.large.Sizes(batch, int(c.MaxBatch), extra)
-	if s.growingLeases && growthAllowed(c) {
-		sizes.Grown = v.large.Grown()
-	}
-	return sizes
+	return v.sizer.Size(batch, int(limit), extra)
 }
 
 // recordSpeed records the processing time of packets that were just settled. A redelivered lease
@@ -69,5 +68,5 @@ func (l *openLease) recordSpeed(now time.Duration, settled []lease.LeasedPacket,
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.Add(n, now-since)
-	v.large.Add(n, l.batch.DoneBytes(), now-since)
+	v.sizer.Add(n, l.batch.DoneBytes(), now-since)
 }

@@ -16,8 +16,7 @@
 //   - [Credit] (credit.go) takes a worker's reservations and releases, and returns how many more packets it may
 //     get.
 //   - [SpeedEstimator] (speed.go) takes settlement times, and returns a worker's batch size.
-//   - [LargeLeaseLimit] (large_lease.go) also takes settlement times. It returns how far a grant may exceed the
-//     batch size if the lane has a backlog. It also limits how far a lease may grow.
+//   - [Sizer] (size.go) also takes settlement times. It returns the size of a lease, and the credit that it uses.
 //   - [AdaptiveRate] (adaptive_rate.go) takes settlement times and failures, and returns a worker's rate limit.
 //   - [Batch] (batch*.go) takes one lease's settlements in any order, and returns each [Step] to propose and the
 //     answers to the worker. The steps settle the lease's packets in order. The first failure ends the lease.

@@ -9,9 +9,9 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-func TestLargeLeaseLimitFollowsSpeed(t *testing.T) {
-	var x LargeLeaseLimit
-	testkit.Equal(t, "unmeasured", x.Sizes(4, 256, true).Packets(4), 4)
+func TestLeaseSizeFollowsSpeed(t *testing.T) {
+	var x Sizer
+	testkit.Equal(t, "unmeasured", x.Size(4, 256, true).Packets(4), 4)
 	for _, c := range []struct {
 		why     string
 		n       int
@@ -29,15 +29,15 @@ func TestLargeLeaseLimitFollowsSpeed(t *testing.T) {
 		{"a lease that took too long raises nothing", 100, time.Second, 4},
 	} {
 		x.Add(c.n, c.n*100, c.took)
-		testkit.Equal(t, c.why, x.Sizes(4, 256, true).Packets(4), c.packets)
+		testkit.Equal(t, c.why, x.Size(4, 256, true).Packets(4), c.packets)
 	}
 }
 
 func TestLeasesGrowFromOnePacketOfCredit(t *testing.T) {
-	var x LargeLeaseLimit
+	var x Sizer
 	var sizes []int
 	for range 5 {
-		n := x.Sizes(4, 32, true).Packets(1)
+		n := x.Size(4, 32, true).Packets(1)
 		x.Add(n, n*100, time.Duration(n)*time.Millisecond)
 		sizes = append(sizes, n)
 	}
@@ -57,16 +57,16 @@ func TestExtraPacketsAreBounded(t *testing.T) {
 		{"very large packets", 1 << 20, 4, 4, true},
 		{"not allowed", 1 << 10, 4, 4, false},
 	} {
-		var x LargeLeaseLimit
+		var x Sizer
 		x.Add(32, 32*c.packetBytes, time.Millisecond)
-		testkit.Equal(t, c.why, x.Sizes(4, 32, c.extra).Packets(c.credit), c.packets)
+		testkit.Equal(t, c.why, x.Size(4, 32, c.extra).Packets(c.credit), c.packets)
 	}
 }
 
 func TestLargeLeaseUsesSpareCredit(t *testing.T) {
-	z := Sizes{Batch: 4, Large: 100}
+	z := Size{Batch: 4, Lease: 100, perCredit: 1}
 	for _, c := range []struct{ waiting, free, others, want int }{
-		{1000, 1000, 0, 100}, {1000, 64, 0, 32}, {1000, 64, 8, 16}, {1000, 64, 100, 4}, {1000, 3, 0, 3}, {7, 64, 0, 7},
+		{1000, 1000, 0, 100}, {1000, 64, 0, 48}, {1000, 64, 8, 24}, {1000, 64, 100, 4}, {1000, 3, 0, 3}, {7, 64, 0, 7},
 	} {
 		testkit.Equal(t, fmt.Sprint(c), z.Credit(c.waiting, c.free, c.others), c.want)
 	}
@@ -115,8 +115,8 @@ func TestOnlyACompleteLeaseOvertakes(t *testing.T) {
 
 // Credit that a lease does not need keeps the other handlers available for further repositories.
 func TestExtraPacketsSaveSpareCredit(t *testing.T) {
-	for perCredit, want := range map[int]int{0: 16, 1: 16, 2: 16, 3: 11, 8: 4, 256: 4} {
-		z := Sizes{Batch: 4, Large: 32, perCredit: perCredit}
+	for perCredit, want := range map[int]int{1: 24, 2: 16, 3: 11, 8: 4, 256: 4} {
+		z := Size{Batch: 4, Lease: 32, perCredit: perCredit}
 		testkit.Equal(t, fmt.Sprint("credit beside other lanes with ", perCredit), z.Credit(1000, 32, 7), 4)
 		credit := z.Credit(1000, 32, 0)
 		testkit.Equal(t, fmt.Sprint("credit with ", perCredit), credit, want)
