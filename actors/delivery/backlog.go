@@ -17,11 +17,11 @@ const (
 	publishingGap = time.Second
 )
 
-// backlogTurns lets new packets go before backlogs (ADR 0052). While new packets arrive, a node reads one small piece of
-// a backlog at a time, after the goroutines that are ready to run. So each stage of a new packet waits for one piece,
-// and not for the credit of all workers. It is safe for concurrent use.
+// backlogTurns lets new packets go before backlogs (ADR 0052). While new packets arrive, a node reads a backlog in small
+// pieces, one for each core, and only after the goroutines that are ready to run. So each stage of a new packet waits for
+// one piece, and not for the credit of all workers. It is safe for concurrent use.
 type backlogTurns struct {
-	turn chan struct{} // holds a value during a turn
+	turn chan struct{} // holds one value for each turn in progress
 
 	mu        sync.Mutex
 	published int64         // the last value of Partition.NodePublishedBytes

@@ -40,7 +40,7 @@ func TestBacklogIsReadInSmallTurnsBesideNewPackets(t *testing.T) {
 
 func TestBacklogWaitsForAnotherWorkersTurn(t *testing.T) {
 	for read, want := range map[time.Duration]time.Duration{7 * time.Millisecond: 7 * time.Millisecond, time.Second: 100 * time.Millisecond} {
-		withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		withDelivery(t, func(s *harnessSettings) { s.delivery.BacklogTurns = 1 }, func(t *testing.T, d *deliveryHarness) {
 			workers := d.backlogWorker(3*time.Second, "a", "b")
 			d.send("new", 1)
 			d.onReads(func(int) { d.onReads(nil); <-time.After(read) })

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -22,6 +23,8 @@ type Config struct {
 	GrantBytes uint32
 	// TakeBytes bounds the packets of one Take or Pull. A larger packet is returned alone.
 	TakeBytes int
+	// BacklogTurns is the number of workers for which a node reads a backlog at the same time, while new packets arrive.
+	BacklogTurns int
 	// Buffers, if not nil, provides the memory for the packets of Take.
 	Buffers BufferPool
 	// MaxCredit bounds the packets that one session holds.
@@ -60,7 +63,7 @@ type Config struct {
 // DefaultConfig returns the documented defaults.
 func DefaultConfig() Config {
 	return Config{
-		WindowLanes: 1024, GrantBytes: 4 << 20, TakeBytes: 4 << 20, MaxCredit: 16_384,
+		WindowLanes: 1024, GrantBytes: 4 << 20, TakeBytes: 4 << 20, BacklogTurns: runtime.GOMAXPROCS(0), MaxCredit: 16_384,
 		MaintainEvery: time.Second, MaintainItems: 1000, SettleWait: 5 * time.Second,
 	}
 }
@@ -71,6 +74,7 @@ func (c *Config) Validate() error {
 		"window lanes":         c.WindowLanes,
 		"grant bytes":          int(c.GrantBytes),
 		"take bytes":           c.TakeBytes,
+		"backlog turns":        c.BacklogTurns,
 		"largest credit":       c.MaxCredit,
 		"maintenance interval": int(c.MaintainEvery),
 		"maintenance items":    int(c.MaintainItems),

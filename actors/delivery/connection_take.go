@@ -49,7 +49,7 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	defer d.readerPool.Put(r)
 	defer r.reset()
 	maxBytes, inTurn := h.awaitBacklogTurn(maxBytes)
-	if r.serial = inTurn; inTurn {
+	if inTurn {
 		defer d.backlog.endTurn()
 	}
 	if r.list = h.dequeue(limit, maxBytes, r.list); len(r.list) == 0 {

@@ -37,11 +37,10 @@ type span struct {
 
 // payloadReader holds the packets of one Take while their payloads are read. It is pooled.
 type payloadReader struct {
-	list   []handout
-	refs   []repository.Ref // of list
-	spans  []span
-	serial bool         // no further goroutines may read
-	next   atomic.Int64 // the first span that no goroutine has begun
+	list  []handout
+	refs  []repository.Ref // of list
+	spans []span
+	next  atomic.Int64 // the first span that no goroutine has begun
 }
 
 // read loads the stored payload of each packet to deliver, or records the read error with that packet. pool may be nil.
@@ -53,7 +52,7 @@ func (r *payloadReader) read(d *Service, pool BufferPool) {
 		began := time.Now()
 		r.readNext()
 		slow := time.Since(began) > slowRead+slowReadPerKiB*time.Duration(r.spans[i].size>>10)
-		if left := len(r.spans) - i - 1; slow && left > 1 && !r.serial {
+		if left := len(r.spans) - i - 1; slow && left > 1 {
 			r.readInParallel(d, min(left-1, maxReadersPerTake))
 			return
 		}

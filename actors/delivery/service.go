@@ -97,7 +97,7 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 		cfg: cfg, hash: hash, groupSource: groups, log: logger,
 		groupsByID: map[repository.GroupID]*consumerGroup{},
 	}
-	d.backlog.turn = make(chan struct{}, 1)
+	d.backlog.turn = make(chan struct{}, cfg.BacklogTurns)
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.workers = newWorkerRegistry(d.mono)
 	var err error

@@ -14,8 +14,8 @@ const (
 	packInterval = 100 * time.Millisecond
 	packStep     = 1.0 / 8
 	busyCPU      = 0.7
-	// If the raft log is fuller than this ratio, disk space matters more than CPU. A backlog is then growing. Once the log is full,
-	// the backlog must be copied into the database, which costs more than compression.
+	// If the raft log is fuller than this ratio, disk space matters more than CPU. A backlog is then growing, and its packets
+	// keep the size with which they were written.
 	fullLog = 0.5
 )
 
