@@ -97,6 +97,15 @@ func TestWeekend(t *testing.T) {
 	}
 }
 
+func TestWeekendWithoutNewPackets(t *testing.T) {
+	t.Parallel()
+	skipClusterIfShort(t)
+	s := scenario(t, "--scenario weekend:backlog=1MB,steps=quiet+work --repos 20 --rate 200 --drain 3m")
+	if s.Figures["work_receipt_p99_ms"] != 0 || s.Figures["work_settled_per_s"] <= 0 {
+		t.Errorf("got %v", s.Figures)
+	}
+}
+
 func TestWeekendRefusesASmallDisk(t *testing.T) {
 	if free, known := host.DiskFree(t.TempDir()); !known || free > 1e15 {
 		t.Skip("the free space is unknown or unlimited")

@@ -105,6 +105,7 @@ func (w *weekendScenario) runSteps(ctx context.Context) error {
 		// The partitions that the lost node led wait for an election, whatever the backlog.
 		{name: "lose", chosen: has(options.Replace), do: w.loseNode, limit: limit, linger: linger},
 		{name: "replace", chosen: has(options.Replace), do: w.replaceNode, limit: limit, linger: linger, hasReceiptGoal: true},
+		{name: "quiet", chosen: has(options.Quiet), limit: limit, linger: linger, do: func(context.Context) error { w.stopLoad(); return nil }},
 		{name: "work", chosen: has(options.Work), limit: limit, hasReceiptGoal: true, do: func(step context.Context) error { return w.workOff(ctx, step) }},
 		{name: "free", chosen: has(options.Free), do: w.awaitFreeDisk, limit: min(limit, 2*freeGoal), linger: linger, hasReceiptGoal: true, freesDisk: true},
 		{name: "idle", chosen: has(options.Idle), do: w.idle, limit: min(limit, 2*freeGoal), freesDisk: true},

@@ -55,6 +55,7 @@ Scenarios, with the defaults of their parameters:
       runs the steps at 500 new packets a second, each for at most --drain:
         return   the node comes back and catches up
         replace  a node is lost, and an empty one takes its place
+        quiet    the new packets stop; not a default step
         work     64 handlers work off the backlog
         free     each data folder shrinks to allowance=512MiB
         idle     instead of free: the same without new packets

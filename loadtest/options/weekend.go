@@ -17,6 +17,8 @@ const (
 	Return Step = "return"
 	// Replace kills a node, deletes its data, and starts an empty node in its place.
 	Replace Step = "replace"
+	// Quiet stops the new packets, so that the backlog is worked off alone.
+	Quiet Step = "quiet"
 	// Work starts the workers and waits until the backlog is settled.
 	Work Step = "work"
 	// Free waits until the nodes have freed their disks, while new packets keep arriving.
@@ -89,7 +91,7 @@ func parseSize(s string) (int64, error) {
 func parseSteps(s string) (steps []Step, err error) {
 	for name := range strings.SplitSeq(s, "+") {
 		switch step := Step(name); step {
-		case Return, Replace, Work, Free, Idle:
+		case Return, Replace, Quiet, Work, Free, Idle:
 			steps = append(steps, step)
 		case "fill":
 		default:
@@ -101,7 +103,7 @@ func parseSteps(s string) (steps []Step, err error) {
 
 var (
 	errSize  = errors.New("must be a size above 0 in MB, GB, MiB or GiB, such as 20GB")
-	errSteps = errors.New("must be some of fill, return, replace, work, free and idle, joined by +")
+	errSteps = errors.New("must be some of fill, return, replace, quiet, work, free and idle, joined by +")
 )
 
 func (o *Options) weekendDefaults(given map[string]bool) {
