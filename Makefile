@@ -124,7 +124,11 @@ powerloss: ## Cut the power of three nodes under load, and verify every packet
 batches: ## Redraw docs/reference/batches.svg and batches-latency.svg: throughput and latency by lane depth and batch size
 	bash systemtest/docs/batches.sh
 
-.PHONY: compare compare-clients versus engine compare-test
+.PHONY: performance compare compare-clients versus engine compare-test
+performance: ## Measure the tables of docs/reference/performance.md, in about 45 minutes; ROUNDS=1
+	@$(MAKE) --no-print-directory compare ARGS="--page --rounds $(or $(ROUNDS),1) --warmup 2s --duration 30s"
+	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds 3 --count 500000 --duration 4s"
+
 compare: ## Compare Waystation with NATS JetStream at 1 KiB, 10 KiB and with source files; BASE=<release or commit> also measures that build; ARGS="--goals" runs the loads that have a goal
 	@set -o pipefail && dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	go build -pgo=$(PROFILE) -o "$$dir/loadtest" ./loadtest && (cd loadtest/compare && go build -o "$$dir/compare" .) && \

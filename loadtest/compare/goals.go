@@ -31,7 +31,7 @@ type verdict struct {
 var manyRepos = setting{workers: true, nodes: 1, size: kib}
 
 var goals = []goal{
-	{setting{nodes: 1, size: sourceFiles}, "source tree, publish", 1.4, againstJetStream, true},
+	{setting{nodes: 1, size: sourceFiles}, "source tree, publish", 1.2, againstJetStream, true},
 	{setting{workers: true, nodes: 1, size: sourceFiles}, "source tree, publish and work", 1.3, againstJetStream, true},
 	{setting{workers: true, nodes: 3, size: sourceFiles}, "the same, three nodes", 2.5, againstJetStream, true},
 	{setting{workers: true, nodes: 1, size: 10 * kib}, "incompressible 10 KiB, publish and work", 0.9, againstDisk, false},

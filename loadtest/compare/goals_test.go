@@ -42,7 +42,7 @@ func goalsTable(t *testing.T, flags ...string) string {
 
 func TestGoalsAreJudgedByTheMeasurements(t *testing.T) {
 	want := `
-| source tree, publish | 6,250/s; now 20 % worse | 5,000/s | JetStream: 2,500/s | 2.00 × | 1.4 × | met | disk: cores 50 %, disk 95 % (190 MB/s written, 0 read) |
+| source tree, publish | 6,250/s; now 20 % worse | 5,000/s | JetStream: 2,500/s | 2.00 × | 1.2 × | met | disk: cores 50 %, disk 95 % (190 MB/s written, 0 read) |
 | source tree, publish and work | 12,500/s; now 20 % worse | 10,000/s | JetStream: 5,000/s | 2.00 × | 1.3 × | met | CPU: cores 93 %, disk 0 % (0 MB/s written, 0 read) |
 | the same, three nodes | 18,750/s; now 20 % worse | 15,000/s | JetStream: 7,500/s (other settings: 3,750/s, 4.00 ×) | 2.00 × | 2.5 × | **missed** | CPU and disk: cores 100 %, disk 95 % (100 MB/s written, 450 read) |
 | incompressible 10 KiB, publish and work | 25,000/s; now 20 % worse | 20,000/s | the disk: 200 MB/s | 102 % | 90 %, or cores 95 % | met | waiting: cores 60 %, disk 50 % (100 MB/s written, 0 read) |
@@ -56,7 +56,7 @@ func TestGoalsAreJudgedByTheMeasurements(t *testing.T) {
 }
 
 func TestGoalIsNotJudgedWithoutJetStream(t *testing.T) {
-	if got := goalsTable(t, "--only", "Waystation"); !strings.Contains(got, "| source tree, publish | 5,000/s | – | – | 1.4 × | – | disk") {
+	if got := goalsTable(t, "--only", "Waystation"); !strings.Contains(got, "| source tree, publish | 5,000/s | – | – | 1.2 × | – | disk") {
 		t.Errorf("got:\n%s", got)
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 func jetStreamRows(o *options, s setting) (all []*row) {
 	for _, fsync := range []string{fsyncAlways, fsyncPeriodic} {
-		if o.fastest && fsync == fsyncAlways {
+		if o.fastest && !o.page && fsync == fsyncAlways {
 			continue
 		}
 		for _, settings := range o.candidates(s, fsync == fsyncAlways) {

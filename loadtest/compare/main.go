@@ -101,7 +101,7 @@ func measure(ctx context.Context, rounds int, all []*row, progress io.Writer) (s
 			if err := disk.AwaitQuiet(ctx, speed.Sync); err != nil {
 				return speeds, err
 			}
-			fmt.Fprintf(progress, "%s, took %.1f s\n", r.format(r.figureOf(result)), time.Since(begin).Seconds())
+			fmt.Fprintf(progress, "%s, took %.1f s\n", r.latest(), time.Since(begin).Seconds())
 		}
 		slices.Reverse(order)
 	}

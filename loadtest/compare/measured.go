@@ -51,6 +51,14 @@ func (r *row) figureOf(result load.Result) float64 {
 	return r.speed(result)
 }
 
+// latest describes the row's newest result.
+func (r *row) latest() string {
+	if r.own != nil {
+		return r.own.describe(r.reports[len(r.reports)-1:])
+	}
+	return r.format(r.figureOf(r.results[len(r.results)-1]))
+}
+
 func (r *row) figureText() string { return r.format(r.figure()) }
 
 func (r *row) format(figure float64) string {

@@ -24,7 +24,9 @@ type options struct {
 	sourceDir string
 	source    *workload.Source
 	// If goals is true, the fixed loads in goals.go are run, instead of the loads for each packet size.
-	goals    bool
+	goals bool
+	// page selects the rows of the performance page, in page.go.
+	page     bool
 	rounds   int
 	warmup   time.Duration
 	duration time.Duration
@@ -57,6 +59,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	fs.StringVar(&o.data, "data", "", "`FOLDER` for both systems' files, such as /dev/shm (default: the temporary folder)")
 	fs.StringVar(&o.sourceDir, "source", "", "`FOLDER` of the source files (default: Go's source tree)")
 	fs.BoolVar(&o.goals, "goals", false, "measure the loads that have a goal, against JetStream's best settings without fsync")
+	fs.BoolVar(&o.page, "page", false, "measure the loads of docs/reference/performance.md, and print its tables")
 	fs.Func("jetstream", "measure JetStream's best settings with this `LIST` of changes; may be repeated: "+load.SettingsHelp, func(s string) error {
 		o.variants = append(o.variants, s)
 		return new(load.Settings).Change(s)
@@ -77,7 +80,7 @@ func parse(args []string, out io.Writer) (options, error) {
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
-	o.fastest = o.fastest || o.goals
+	o.fastest = o.fastest || o.goals || o.page
 	return o, o.validate(fs.NArg())
 }
 

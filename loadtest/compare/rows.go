@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/loadtest/compare/load"
+	"github.com/waystation/waystation/loadtest/report"
 )
 
 // setting is a load that both systems get.
@@ -49,10 +50,17 @@ type row struct {
 	fsync   string
 	measure func(context.Context) (load.Result, error)
 	results []load.Result
+
+	// own is set for a load that only Waystation runs. Such a row has no setting, and its figures are in reports.
+	own     *ownLoad
+	reports []*report.Report
 }
 
 // name returns the text that --only matches.
 func (r *row) name() string {
+	if r.own != nil {
+		return r.own.title
+	}
 	phase := "publish"
 	if r.workers {
 		phase = "work"
@@ -71,7 +79,10 @@ const (
 // rows returns the selected rows in table order.
 func rows(o *options) []*row {
 	all := sizeRows
-	if o.goals {
+	switch {
+	case o.page:
+		all = pageRows
+	case o.goals:
 		all = goalRows
 	}
 	return slices.DeleteFunc(all(o), func(r *row) bool { return o.only != nil && !o.only.MatchString(r.name()) })

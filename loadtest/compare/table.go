@@ -21,13 +21,16 @@ import (
 func writeReport(w io.Writer, o *options, m *measured) error {
 	var b strings.Builder
 	writeConditions(&b, o, m)
-	if o.goals {
+	switch {
+	case o.page:
+		writePage(&b, m)
+	case o.goals:
 		writeGoals(&b, m)
-	} else {
+	default:
 		writeSummary(&b, o.sizes, m.rows)
 	}
 	for _, workers := range []bool{false, true} {
-		some := slices.DeleteFunc(slices.Clone(m.rows), func(r *row) bool { return r.workers != workers || len(r.results) == 0 })
+		some := slices.DeleteFunc(slices.Clone(m.rows), func(r *row) bool { return r.workers != workers || len(r.results) == 0 || r.own != nil })
 		if len(some) > 0 {
 			writeTable(&b, some, workers, m.disk())
 		}

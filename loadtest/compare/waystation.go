@@ -24,10 +24,7 @@ const interruptTimeout = 20 * time.Second
 func measureWaystation(ctx context.Context, o *options, program string, s setting, ids string) (load.Result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, loadTestArgs(o, s, ids)...)
-	// After an interrupt, the load test stops its nodes and removes their files.
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	cmd.WaitDelay = interruptTimeout
+	cmd := loadTestCommand(ctx, program, loadTestArgs(o, s, ids))
 	var use machine.Use
 	var watcher sync.WaitGroup
 	stderr := &progressLog{onStart: func(start time.Time) {
@@ -43,6 +40,14 @@ func measureWaystation(ctx context.Context, o *options, program string, s settin
 	result, err := readReport(out)
 	result.Machine = use
 	return result, err
+}
+
+func loadTestCommand(ctx context.Context, program string, args []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	// After an interrupt, the load test stops its nodes and removes their files.
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = interruptTimeout
+	return cmd
 }
 
 // loadTestArgs returns the load test's arguments. It uses only flags that earlier builds also accept.
