@@ -104,7 +104,7 @@ var libraries = map[string][]string{
 	"github.com/asynkron/protoactor-go":   {"actors"},
 	"github.com/prometheus/client_golang": {"storage", "actors", "cluster", "node", "internal/metric"},
 	"github.com/prometheus/common":        {"node/internal/server/scrape"},
-	"github.com/klauspost/compress":       {"actors", "client", "internal/protocol/wire", "node/internal/httpapi/mcptools"},
+	"github.com/klauspost/compress":       {"actors", "client", "internal/protocol/wire", "node/internal/httpapi"},
 	"github.com/netresearch/go-cron":      {"actors/schedule"},
 	"github.com/google/jsonschema-go":     {"node/internal/httpapi/openapitest", "node/internal/httpapi/mcptools"},
 	"github.com/modelcontextprotocol":     {"node/internal/httpapi"},
