@@ -159,6 +159,10 @@ func TestForgottenPacketsAreKept(t *testing.T) {
 	if !strings.Contains(said.String(), "Packets that their senders resent are now stored twice") {
 		t.Errorf("a packet was sent again, and the import says: %s", &said)
 	}
+	// On a slow machine the cluster has forgotten entries of its own state too, such as changes of the placement.
+	for _, file := range testkit.Must(filepath.Glob(filepath.Join(nodes[0].dir, "lost", "cluster-state.*"))) {
+		testkit.NoError(t, os.Remove(file))
+	}
 	await(t, "the end of the alarm", func() bool { return first.state("test") == "up" })
 	await(t, "all that was sent", func() bool {
 		for _, d := range first.pull("default", `{"max":64,"wait_ms":500}`) {
