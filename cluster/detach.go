@@ -40,14 +40,23 @@ const detachStepEntries = 256
 
 // detach detaches the group's applied entries up to upTo, as far as that is possible. The caller must then spill up to
 // the same index, which copies only what is left: usually nothing, or the entries in the log's newest file.
-func (g *raftGroup) detach(upTo uint64) {
+// detach reports whether it had to leave entries, although detaching is allowed.
+func (g *raftGroup) detach(upTo uint64) (left bool) {
 	e := g.engine
 	sm, ok := g.sm.(Detacher)
 	if !ok || e.cfg.MayDetach == nil || !e.cfg.MayDetach() {
-		return
+		return false
 	}
 	for more := true; more; {
 		more = g.detachStep(sm, upTo)
+	}
+	return sm.Spilled() < upTo
+}
+
+// detachAll also detaches the entries in the log's newest file, because a full disk has no room to spill them.
+func (g *raftGroup) detachAll() {
+	if upTo := g.applied.Load(); g.detach(upTo) && g.engine.cfg.Log.StartSegment() == nil { // the spill that follows meets the log's error
+		g.detach(upTo)
 	}
 }
 

@@ -138,7 +138,7 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 	if err := e.await(e.applier.call); err != nil { // make sure that the apply loop runs
 		return nil, fmt.Errorf("view state of group %d: %w", g, err)
 	}
-	gr.detach(gr.applied.Load())
+	gr.detachAll()
 	got := make(chan viewResult, 1)
 	req := &spillRequest{group: gr, view: got, givesWay: true}
 	if left, known := e.freeBytes(); known {

@@ -31,6 +31,20 @@ func (l *Log) Detach(g storage.RaftGroupID, first, last uint64) ([]storage.Entry
 	return places, nil
 }
 
+// StartSegment ends the segment that is being written, so that its entries can be detached. It fails like a commit.
+func (l *Log) StartSegment() error {
+	kv, ok := l.kv.(*segmentLog)
+	if !ok {
+		return nil
+	}
+	return kv.asWriter(func() (err error) {
+		if kv.active().end.Load() > firstFrameOffset {
+			_, err = kv.rotate()
+		}
+		return err
+	})
+}
+
 // ReadDetached appends n bytes of a detached entry's data, starting at off, to dst. It returns ErrCorrupt if the bytes
 // are damaged or their file is missing. A segment that was released gives the same error, so the caller must then check
 // whether the entry is still detached.

@@ -146,6 +146,17 @@ func TestBackupRestoresADetachedBacklog(t *testing.T) {
 	}, withOnePartition)
 }
 
+func TestBackupOfABacklogThatHasFilledTheDisk(t *testing.T) {
+	const reserve = 2 * mib
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		b := f.newBacklog("bulk", 8)
+		for ; f.post("/v1/repos/probe/packets", "x").Code == http.StatusOK; advance(2 * scarceDiskPollInterval) {
+			f.fill(1, b)
+		}
+		wantRestored(t, f.backUp(func() {}), b)
+	}, withSmallLog, withOnePartition, withDiskOf(backlogBytes+reserve, reserve))
+}
+
 func TestBackupKeepsTheFilesOfABacklogThatIsSettledMeanwhile(t *testing.T) {
 	withDetachedBacklog(t, func(t *testing.T, f *fixture, b *backlog) {
 		dir := f.backUp(func() {
