@@ -341,6 +341,10 @@ class Publisher:
                 return await post(compressed, {**headers, "Content-Encoding": "gzip"})
             except (InvalidArgumentError, PermissionDeniedError):  # an older node, or a proxy
                 transport.compression.refused(address)
+            except WaystationError as error:
+                if error.code == "UNKNOWN":  # a proxy's status from 500 on, so the usual retry follows
+                    transport.compression.refused(address)
+                raise
         return await post(body, headers)
 
 

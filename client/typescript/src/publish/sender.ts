@@ -62,8 +62,10 @@ export class Sender {
         return await connection.send(address, { ...request, body, headers: { ...request.headers, "content-encoding": "gzip" } });
       } catch (error) {
         // An older node, or a proxy, may refuse the encoding.
-        if (!(error instanceof InvalidArgumentError || error instanceof PermissionDeniedError)) throw error;
-        connection.compression.refused(address);
+        const refused = error instanceof InvalidArgumentError || error instanceof PermissionDeniedError;
+        // UNKNOWN is a proxy's status from 500 on, after which the usual retry follows.
+        if (refused || (error instanceof WaystationError && error.code === "UNKNOWN")) connection.compression.refused(address);
+        if (!refused) throw error;
       }
     }
     return connection.send(address, request);
