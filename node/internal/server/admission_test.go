@@ -92,7 +92,7 @@ func TestBallast(t *testing.T) {
 		t.Fatal(err)
 	}
 	info, err := os.Stat(filepath.Join(dir, ballastFile))
-	if err != nil || info.Size() != reserve/hardReserveDivisor {
+	if err != nil || info.Size() <= reserve/hardReserveDivisor { // a start needs room above the hard reserve
 		t.Fatalf("the ballast: %v, %v", info, err)
 	}
 	for _, x := range []struct {

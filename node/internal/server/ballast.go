@@ -10,16 +10,20 @@ import (
 )
 
 // ballastFile reserves disk space for emergencies. On a completely full disk the stores cannot be
-// opened, and so cannot delete anything either. Removing the file frees the hard reserve, which is
-// enough to start the node and let it free more.
+// opened, and so cannot delete anything either. Removing the file frees enough to start the
+// node and let it free more.
 const ballastFile = "BALLAST"
+
+// ballastBytes is the hard reserve and half as much again. A start writes a few MiB, and the node must stay above the hard
+// reserve afterwards, or it could not commit the settlements that free space.
+func ballastBytes(reserve int64) int64 { return reserve / hardReserveDivisor * 3 / 2 }
 
 // The ballast is created only while ballastFreeFactor times the reserve is free.
 const ballastFreeFactor = 3
 
 // ensureBallast creates the ballast file if it is missing and plenty of space is free.
 func (d *diskMonitor) ensureBallast(free int64) error {
-	size := d.reserve / hardReserveDivisor
+	size := ballastBytes(d.reserve)
 	path := filepath.Join(d.dir, ballastFile)
 	if size == 0 || free < ballastFreeFactor*d.reserve || d.quotaReached.Load() {
 		return nil
@@ -37,7 +41,7 @@ func (d *diskMonitor) ensureBallast(free int64) error {
 // removeBallastIfFull removes the ballast file if the disk is too full to start on.
 func removeBallastIfFull(dir string, reserve int64, measure func(string) (int64, bool), logger *slog.Logger) {
 	free, known := measure(dir)
-	if !known || free >= reserve/hardReserveDivisor {
+	if !known || free >= ballastBytes(reserve) {
 		return
 	}
 	if err := os.Remove(filepath.Join(dir, ballastFile)); err == nil {

@@ -26,7 +26,7 @@ const (
 )
 
 // The hard reserve is the reserve divided by hardReserveDivisor. Below it, the node acknowledges no
-// entries and leads no raft group. The ballast file has the same size.
+// entries and leads no raft group.
 const hardReserveDivisor = 4
 
 // diskMonitor tracks the free space on the data folder's file system. Heartbeats carry it to the

@@ -80,7 +80,7 @@ func TestBallastThresholds(t *testing.T) {
 	d := testDisk(t, &free)
 	path := filepath.Join(d.dir, ballastFile)
 	size := func() int { data, _ := os.ReadFile(path); return len(data) }
-	for _, x := range [][2]int{{11999, 0}, {12000, 1000}, {-1, 1000}, {1000, 1000}, {999, 0}, {12000, 1000}} {
+	for _, x := range [][2]int{{11999, 0}, {12000, 1500}, {-1, 1500}, {1500, 1500}, {1499, 0}, {12000, 1500}} {
 		free.Store(int64(x[0]))
 		removeBallastIfFull(d.dir, d.reserve, d.measure, noLog())
 		d.poll()
@@ -88,7 +88,7 @@ func TestBallastThresholds(t *testing.T) {
 	}
 	d.reserve = 2000
 	d.poll()
-	testkit.Equal(t, "ballast of another reserve", size(), 500)
+	testkit.Equal(t, "ballast of another reserve", size(), 750)
 	var log strings.Builder
 	d.logger = textLog(&log)
 	testkit.Equal(t, "dropped", d.removeBallastForQuota(errInjected), true)
