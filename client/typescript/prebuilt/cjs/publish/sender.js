@@ -67,9 +67,12 @@ class Sender {
             }
             catch (error) {
                 // An older node, or a proxy, may refuse the encoding.
-                if (!(error instanceof errors_js_1.InvalidArgumentError || error instanceof errors_js_1.PermissionDeniedError))
+                const refused = error instanceof errors_js_1.InvalidArgumentError || error instanceof errors_js_1.PermissionDeniedError;
+                // UNKNOWN is a proxy's status from 500 on, after which the usual retry follows.
+                if (refused || (error instanceof errors_js_1.WaystationError && error.code === "UNKNOWN"))
+                    connection.compression.refused(address);
+                if (!refused)
                     throw error;
-                connection.compression.refused(address);
             }
         }
         return connection.send(address, request);

@@ -64,9 +64,12 @@ export class Sender {
             }
             catch (error) {
                 // An older node, or a proxy, may refuse the encoding.
-                if (!(error instanceof InvalidArgumentError || error instanceof PermissionDeniedError))
+                const refused = error instanceof InvalidArgumentError || error instanceof PermissionDeniedError;
+                // UNKNOWN is a proxy's status from 500 on, after which the usual retry follows.
+                if (refused || (error instanceof WaystationError && error.code === "UNKNOWN"))
+                    connection.compression.refused(address);
+                if (!refused)
                     throw error;
-                connection.compression.refused(address);
             }
         }
         return connection.send(address, request);
