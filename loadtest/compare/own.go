@@ -97,7 +97,7 @@ func (l *ownLoad) run(ctx context.Context, program string) (_ *report.Report, er
 	cmd.Env, cmd.Stderr = append(os.Environ(), "TMPDIR="+dir), &stderr
 	out, err := cmd.Output()
 	var r report.Report
-	if json.Unmarshal(out, &r) != nil || !r.OK() {
+	if json.Unmarshal(out, &r) != nil || !r.OK() && !r.MissedOnlyGoals() {
 		return nil, errors.Join(fmt.Errorf("run %v:\n%s%s", cmd.Args, out, &stderr), err)
 	}
 	return &r, nil

@@ -42,7 +42,11 @@ func TestOwnLoadsHaveValidFlags(t *testing.T) {
 
 // The load test exits with 1 both after a missed goal and after a broken promise.
 func TestOwnLoadFailsOnlyIfAPromiseIsBroken(t *testing.T) {
-	for output, want := range map[string]string{`{"verdict":"ok","acked_per_s":1234}`: "1,234/s", `{"verdict":"3 lost"}`: "", "": ""} {
+	for output, want := range map[string]string{
+		`{"verdict":"slow","acked_per_s":1234,"scenario":{"missed":["slow"]}}`: "1,234/s",
+		`{"verdict":"3 lost, slow","scenario":{"missed":["slow"]}}`:            "",
+		"": "",
+	} {
 		program := filepath.Join(t.TempDir(), "loadtest")
 		if err := os.WriteFile(program, []byte("#!/bin/sh\necho '"+output+"'\nexit 1\n"), 0o755); err != nil {
 			t.Fatal(err)
