@@ -125,7 +125,7 @@ batches: ## Redraw docs/reference/batches.svg and batches-latency.svg: throughpu
 	bash systemtest/docs/batches.sh
 
 .PHONY: performance compare compare-clients versus engine compare-test
-performance: ## Measure the tables of docs/reference/performance.md, in about 45 minutes; ROUNDS=1
+performance: ## Measure the tables of docs/reference/performance.md; ROUNDS=1
 	@$(MAKE) --no-print-directory compare ARGS="--page --rounds $(or $(ROUNDS),1) --warmup 2s --duration 30s"
 	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds 3 --count 500000 --duration 4s"
 
