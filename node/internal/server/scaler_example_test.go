@@ -11,7 +11,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/grpc"
@@ -20,6 +22,7 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/externalscaler"
 	"github.com/waystation/waystation/internal/testkit"
@@ -184,6 +187,23 @@ func startForExample(t *testing.T, ca *testCA, adminKey string) (nodes []*node) 
 	return nodes
 }
 
+// keepWorking keeps a worker connected until the test ends. A node can end the stream when leaders move, and a real worker then reconnects.
+func (h keyHolder) keepWorking(group string) {
+	var running sync.WaitGroup
+	h.t.Cleanup(running.Wait)
+	running.Go(func() {
+		for ctx := h.t.Context(); cadence.Sleep(ctx, 10*time.Millisecond); {
+			stream, err := h.n.rpc.Work(h.context(ctx))
+			if err == nil {
+				_ = stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: group, Credit: 1}}) // Recv has the reason
+			}
+			for err == nil {
+				_, err = stream.Recv()
+			}
+		}
+	})
+}
+
 func TestExampleScalesFromZeroThroughEveryNode(t *testing.T) {
 	t.Parallel()
 	ca, adminKey := newAuthority(t), apikey.New()
@@ -217,7 +237,7 @@ func TestExampleScalesFromZeroThroughEveryNode(t *testing.T) {
 	}
 	wantActive(true)
 	keda.wantWorkers(t, nodes[1], 1, 1) // the group's lanes are indexed when its first worker connects
-	worker.openWorkFor(group)
+	worker.keepWorking(group)
 	for _, n := range nodes {
 		keda.wantWorkers(t, n, 20, 2)
 	}
