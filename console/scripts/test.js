@@ -1,5 +1,6 @@
 // Runs tests: `unit`, `browser`, `screenshots`, `cost`, `picture`, or the files whose paths contain one of the arguments.
-// Without an argument it runs unit and browser tests. Arguments that begin with -- go to `node --test`.
+// `forms` and `views` are the two halves of `browser`. Without an argument it runs unit and browser tests.
+// Arguments that begin with -- go to `node --test`.
 import "./types.js";
 import { build } from "esbuild";
 import { spawnSync } from "node:child_process";
@@ -16,9 +17,13 @@ const find = (folder, ending) =>
   readdirSync(join(root, folder), { recursive: true })
     .filter((path) => path.endsWith(ending))
     .map((path) => join(folder, path));
+const browser = find("test", ".test.ts");
+const forms = ["access", "dead", "groups"].map((name) => join("test", `${name}.test.ts`));
 const sets = {
   unit: find("src", ".test.ts"),
-  browser: find("test", ".test.ts"),
+  browser,
+  forms,
+  views: browser.filter((path) => !forms.includes(path)),
   screenshots: find("test", ".shots.ts"),
   cost: ["test/cost.measure.ts"],
   picture: ["test/readme.picture.ts"],
