@@ -3,8 +3,9 @@
 # Three nodes of the released build get packets, dead letters, a result and a backup. They are then
 # replaced one at a time, changed back, and replaced again, under load from a client of that build.
 # Afterwards all data must be in the default namespace, the replicas must agree, the first namespace
-# must close the way back, and the backup must restore. With SECURE=1 the nodes do not go back, but
-# get keys and TLS: see update-secure.sh. Needs the git history; uses free loopback ports.
+# must close the way back, a backlog must survive outside the log, and the backup must restore.
+# With SECURE=1 the nodes do not go back, but get keys and TLS: see update-secure.sh.
+# Needs the git history; uses free loopback ports.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -178,6 +179,12 @@ if [ "${released_format:-6}" -ge 10 ]; then
 	way_back closed
 fi
 [ "$("$new" group list --namespace acme | wc -l)" = 1 ] || fail "groups are in another namespace than default"
+echo "-- a backlog that has left the log, by both builds' backups"
+for n in $(seq 41 80); do echo "packet $n"; done | split -l 1 - "$work/packet-z"
+"$new" send --repo update/waits "$work"/packet-z* > /dev/null
+"$new" backup "$work/new-backup" > /dev/null
+compgen -G "$work/data-*/log/DETACHED" > /dev/null || fail "the backup has detached no entries"
+[ -n "${SECURE:-}" ] || roll "$new"
 "$new" dead redrive --group fails --all > /dev/null
 python3 - "$http" > "$work/got.txt" <<'EOF'
 import base64, json, os, ssl, sys, urllib.request
