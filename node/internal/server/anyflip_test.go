@@ -247,11 +247,15 @@ func (x *bitFlip) runTwice() string {
 			x.do()
 		}
 		damage := x.books.audit(n)
-		if err := n.ran(); err != nil {
+		// Background work can find the damage at any moment, and then ends the node.
+		described, unanswered := n.rpc.DescribeCluster(x.t.Context(), &waystationv1.DescribeClusterRequest{})
+		n.cancel()
+		if err := n.end(); err != nil {
 			x.requireNamed(err)
 			return "node ended"
 		}
-		state := n.state("test")
+		testkit.NoError(x.t, unanswered)
+		state := described.GetNodes()[0].GetState()
 		for repo, err := range damage {
 			became = "packet damaged"
 			if strings.HasPrefix(state, "quarantined") {
@@ -260,7 +264,6 @@ func (x *bitFlip) runTwice() string {
 				x.t.Errorf("%v: the node is %q, and %s is refused with: %v", x, state, repo, err)
 			}
 		}
-		n.stop()
 	}
 	return became
 }
