@@ -120,14 +120,11 @@ chaos: ## Kill, pause and cut off three nodes in turn under load, and verify eve
 powerloss: ## Cut the power of three nodes under load, and verify every packet
 	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s $(ARGS)
 
-.PHONY: batches
-batches: ## Redraw docs/reference/batches.svg and batches-latency.svg: throughput and latency by lane depth and batch size
-	bash systemtest/docs/batches.sh
-
 .PHONY: performance compare compare-clients versus engine compare-test
 performance: ## Measure the tables of docs/reference/performance.md; ROUNDS=1
 	@$(MAKE) --no-print-directory compare ARGS="--page --rounds $(or $(ROUNDS),1) --warmup 2s --duration 30s"
-	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds 3 --count 500000 --duration 4s"
+	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds $(or $(ROUNDS),1) --count 10000000 --duration 30s"
+	@go test -pgo=$(PROFILE) ./systemtest/production -run '^$$' -bench UnorderedCost -benchtime 3000x -count $(or $(ROUNDS),1) -timeout 0
 
 compare: ## Compare Waystation with NATS JetStream at 1 KiB, 10 KiB and with source files; BASE=<release or commit> also measures that build; ARGS="--goals" runs the loads that have a goal
 	@set -o pipefail && dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \

@@ -24,7 +24,7 @@ def measure(load: Load, name: str, count: int = 0) -> dict[str, float]:
 def main() -> None:
     job = Job(**json.loads(sys.argv[1]))
     load = Load(job)
-    for count in (job.count // 10, job.count):  # the first pass is a warm-up
+    for count in (min(job.count // 10, 50_000), job.count):  # the first pass is a warm-up
         before = load.sent
         publish = measure(load, job.publisher, count)
         work = measure(load, job.worker)

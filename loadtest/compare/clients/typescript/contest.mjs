@@ -22,5 +22,5 @@ async function pass(count) {
   return { sent: load.sent, handled: load.handled, timed: load.sent - before, publish, work };
 }
 
-await pass(job.count / 10); // a warm-up
+await pass(Math.min(job.count / 10, 50_000)); // a warm-up
 process.stdout.write(JSON.stringify(await pass(job.count)));
