@@ -260,3 +260,28 @@ func TestNothingIsDetachedBeforeTheUpgrade(t *testing.T) {
 		f.settleAll(b)
 	}, withSmallLog, func(in *instance) { in.hooks.FeatureLevel = meta.FeatureCombined - 1 })
 }
+
+// A compaction cannot free dead letters, and is not repeated for a while. That must not delay it after they are discarded.
+func TestDiscardedDeadLettersLeaveTheDisk(t *testing.T) {
+	withTimedFixture(t, func(t *testing.T, f *fixture) {
+		bulk, failing := f.newBacklog("bulk", 8), f.newBacklog("failing", 4)
+		f.fill(backlogBytes, bulk, failing)
+		letters := failing.waiting()
+		for range letters { // one at a time, because a dead letter ends its lease
+			f.settle(failing, 1, waystationv1.Outcome_DEAD)
+		}
+		f.settleAll(bulk)
+		f.awaitFreedLog()
+		advance(collectorPasses)
+		if stored := f.folder().bytesIn("state"); stored < backlogBytes/4 {
+			t.Fatalf("the state has only %d bytes of dead letters", stored)
+		}
+		for ; letters > 0; letters -= 100 {
+			testkit.Must(f.rpc.DiscardDeadLetters(f.ctx, &waystationv1.DiscardDeadLettersRequest{Group: failing.group, Limit: 100}))
+		}
+		advance(collectorPasses)
+		if stored := f.folder().bytesIn("state"); stored > backlogBytes/8 {
+			t.Errorf("the state still has %d bytes", stored)
+		}
+	}, withSmallLog, withOnePartition)
+}

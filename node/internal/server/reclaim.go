@@ -44,10 +44,20 @@ type spillReclaimer struct {
 	diskFull atomic.Bool // the next check is for a full disk
 	quiet    atomic.Bool // the node hardly writes
 
-	pausedUntil map[repository.PartitionID]time.Time
+	pauses      map[repository.PartitionID]compactionPause
 	retained    map[repository.PartitionID]int64 // bytes, at the previous check
 	deadLetters map[repository.PartitionID]deadLetterUsage
 	forgotten   map[repository.PartitionID]uint64 // the value that View.Forgotten had at the last compaction
+}
+
+// compactionPause follows a compaction that has freed too little. It ends early once half of the data that was needed then is gone.
+type compactionPause struct {
+	until  time.Time
+	needed int64 // bytes
+}
+
+func (p compactionPause) isOver(needed int64) bool {
+	return needed < p.needed/2 || time.Now().After(p.until)
 }
 
 // deadLetterUsage is the space that a compaction left beyond the retained packets, and the number of
@@ -68,7 +78,7 @@ func (d deadLetterUsage) bytesOf(count uint64) int64 {
 func newSpillReclaimer(state *storage.State, partitions []*actors.Partition, free func() int64, logger *slog.Logger) *spillReclaimer {
 	return &spillReclaimer{
 		state: state, partitions: partitions, free: free, pace: func(int) bool { return true }, logger: logger,
-		wakeup: make(chan struct{}, 1), pausedUntil: map[repository.PartitionID]time.Time{},
+		wakeup: make(chan struct{}, 1), pauses: map[repository.PartitionID]compactionPause{},
 		retained: map[repository.PartitionID]int64{}, deadLetters: map[repository.PartitionID]deadLetterUsage{},
 		forgotten: map[repository.PartitionID]uint64{},
 	}
@@ -133,7 +143,7 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 		before := r.retained[s.partition]
 		r.retained[s.partition] = s.retained
 		shrinking := before-s.retained > max(before/8, minGain) && s.retained > 0
-		if s.reclaimable() >= max(s.needed, minGain) && (diskFull || !shrinking) && time.Now().After(r.pausedUntil[s.partition]) {
+		if s.reclaimable() >= max(s.needed, minGain) && (diskFull || !shrinking) && r.pauses[s.partition].isOver(s.needed) {
 			candidates = append(candidates, s)
 		}
 	}
@@ -196,11 +206,11 @@ func (r *spillReclaimer) reclaimSpill(ctx context.Context, s *spillUsage, diskFu
 	if err == nil {
 		after, err = r.state.EstimateDiskUsage(lower, upper)
 	}
-	if err != nil || after > s.needed+s.reclaimable()/2 {
-		r.pausedUntil[s.partition] = time.Now().Add(reclaimPause)
-	}
 	if err == nil {
 		r.deadLetters[s.partition] = deadLetterUsage{s.deadLetters, max(after-s.retained, 0)}
+	}
+	if err != nil || after > s.needed+s.reclaimable()/2 {
+		r.pauses[s.partition] = compactionPause{time.Now().Add(reclaimPause), s.retained + r.deadLetters[s.partition].bytesOf(s.deadLetters)}
 	}
 	return err
 }

@@ -125,7 +125,7 @@ func TestEverySpillThatIsMostlySettledIsCompacted(t *testing.T) {
 		testkit.Equal(t, name, slices.Sorted(maps.Keys(r.deadLetters)), x.compacted)
 		for _, p := range x.compacted {
 			left := int64(x.sizes[p])*kib - r.retained[p]
-			testkit.Equal(t, name+": KiB of dead letters, paused", []any{(r.deadLetters[p].bytes - left) / (10 * kib), r.pausedUntil[p].After(time.Now())}, []any{int64(0), true})
+			testkit.Equal(t, name+": KiB of dead letters, paused", []any{(r.deadLetters[p].bytes - left) / (10 * kib), r.pauses[p].until.After(time.Now())}, []any{int64(0), true})
 		}
 	}
 }
