@@ -53,7 +53,15 @@ func Run(ctx context.Context, cfg config.Config, stdout io.Writer, logger *slog.
 	if err := backup.Interrupted(dir); err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	return wrapDiskFull(dir, errors.Join(r.events.names().Wrap(r.run(ctx)), lock.Close()))
+	return wrapDiskFull(dir, errors.Join(withRemedyForDamage(r.events.names().Wrap(r.run(ctx))), lock.Close()))
+}
+
+// withRemedyForDamage adds the next steps to an error that reports a damaged data folder.
+func withRemedyForDamage(err error) error {
+	if !errors.Is(err, storage.ErrCorrupt) {
+		return err
+	}
+	return fmt.Errorf("%w; if a file is missing, put it back. Otherwise replace this node (docs/operate/membership.md), or recover it if no other node has its data (docs/operate/recovery.md)", err)
 }
 
 // dataDirError adds a remedy to an error from locking the data folder, unless the error has one.
