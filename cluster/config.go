@@ -133,9 +133,13 @@ type Config struct {
 	// CheckSpace returns an error if the disk has no space for that many more bytes. It is called
 	// before and while a snapshot is received. nil means no limit.
 	CheckSpace func(bytes int64) error
+	// ReserveForSnapshot returns the size up to which a snapshot is received although CheckSpace refuses it. nil means 0.
+	ReserveForSnapshot func() int64
 	// DiskFull reports that the disk has reached its reserve. Followers on this node then drop
 	// appends, and so stop acknowledging entries. It must be fast. nil means never.
 	DiskFull func() bool
+	// ReplicaDiskFull reports that DiskFull is true on the node of another replica. It must be fast. nil means never.
+	ReplicaDiskFull func(g storage.RaftGroupID, r storage.ReplicaID) bool
 	// HandoverAfter is how long one write to the log may take before this node transfers its
 	// leaderships to other nodes.
 	HandoverAfter time.Duration

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/waystation/waystation/cluster/entrycache"
 	"github.com/waystation/waystation/cluster/replica"
@@ -48,6 +49,7 @@ type raftGroup struct {
 	confirmedReads confirmedReads
 	sizes          logSizes
 	cacheDemand    cacheDemand
+	reserveUsedAt  time.Time // when a snapshot was last allowed to use the disk's reserve; see admitSnapshot
 
 	leaderTerm      atomic.Uint64 // the term in which this replica leads, or 0
 	deferTicks      atomic.Bool   // ticks need not wake the driver; see tick

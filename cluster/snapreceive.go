@@ -101,7 +101,8 @@ const spaceCheckBytes = 32 << 20
 // stageSnapshot writes a snapshot's data to staging files, apart from the state.
 func (e *Engine) stageSnapshot(gr *raftGroup, body io.Reader) error {
 	lower, upper := gr.sm.KeyRange()
-	if err := e.checkSpace(); err != nil {
+	checkAt, err := e.admitSnapshot(gr)
+	if err != nil {
 		return err
 	}
 	stage, err := e.cfg.State.NewStage(gr.id)
@@ -109,7 +110,7 @@ func (e *Engine) stageSnapshot(gr *raftGroup, body io.Reader) error {
 		return err
 	}
 	r := storage.NewRangeReader(body)
-	checked, pace := uint64(0), snapshotPace{background: e.background}
+	pace := snapshotPace{background: e.background}
 	for {
 		key, value, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -126,8 +127,8 @@ func (e *Engine) stageSnapshot(gr *raftGroup, body io.Reader) error {
 		if err == nil {
 			err = pace.advance(int64(stage.Bytes()))
 		}
-		if err == nil && stage.Bytes()-checked >= spaceCheckBytes {
-			checked = stage.Bytes()
+		if err == nil && stage.Bytes() >= checkAt {
+			checkAt = stage.Bytes() + spaceCheckBytes
 			err = e.checkSpace()
 		}
 		if err == nil && gr.failure.Load() != nil {

@@ -83,6 +83,9 @@ func (c *timedCheck) run() (truncations []truncation, budget *int64) {
 	if cfg.OnTimedCheck != nil {
 		cfg.OnTimedCheck(quiet)
 	}
+	if truncations = t.truncationsForStuckReplicas(); len(truncations) > 0 {
+		return truncations, t.cheapSpillBudget(true)
+	}
 	// While workers keep up with a steady load, the rounds that its growth triggers are enough.
 	if !now.marked || !before.marked || !quiet && now.retained <= 2*cfg.SettledLogBytes {
 		return nil, nil

@@ -61,6 +61,13 @@ func (m *Member) ZoneOfReplica(g storage.RaftGroupID, r storage.ReplicaID) strin
 	return n.Zone
 }
 
+// ReplicaDiskFull reports whether the node that hosts a replica has reported a full disk.
+func (m *Member) ReplicaDiskFull(g storage.RaftGroupID, r storage.ReplicaID) bool {
+	id, _ := m.nodeOfReplica(g, r)
+	left, heard := m.transport.Headroom(id)
+	return heard && left == DiskFull
+}
+
 // onPeerExit is called when the process of node n has exited. It triggers elections in the groups
 // that n led.
 func (m *Member) onPeerExit(n identity.NodeID) {

@@ -40,7 +40,7 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	c.Transport, c.Logger, c.Registerer = n.member.Transport(), n.logger, in.registry
 	// Below this level, the node must be able to return to a version that does not know detached entries.
 	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= meta.FeatureCombined }
-	c.Zone = n.member.ZoneOfReplica
+	c.Zone, c.ReplicaDiskFull, c.ReserveForSnapshot = n.member.ZoneOfReplica, n.member.ReplicaDiskFull, n.disk.reserveForSnapshot
 	in.resources.configureEngine(&c, int(b.Partitions)+1)
 	in.hooks.configureEngine(&c)
 	if n.engine, err = cluster.Open(c); err != nil {

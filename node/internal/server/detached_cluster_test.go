@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,6 +69,41 @@ func TestSnapshotsReplaceADetachedBacklog(t *testing.T) {
 					f.awaitFreedLog()
 				}
 			}, withSmallLog)
+		})
+	}
+}
+
+// A node on a full disk accepts no entries, and so no settlements either.
+func TestFullNodeFreesItsDiskOnceTheOthersHaveWorkedOffTheBacklog(t *testing.T) {
+	for name, later := range map[string]int{"no packets arrive meanwhile": 0, "packets arrive meanwhile": backlogBytes / 4} {
+		t.Run(name, func(t *testing.T) {
+			const reserve = 2 * mib
+			var full atomic.Pointer[fixture]
+			var size atomic.Int64
+			withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
+				b := nodes[0].newBacklog("bulk", 8)
+				nodes[0].fill(backlogBytes, b)
+				advance(collectorPasses)
+				size.Store(nodes[2].folder().bytesIn("log") - idleLogBytes + reserve/hardReserveDivisor/2)
+				full.Store(nodes[2])
+				advanceUntil(t, "a full disk", func() bool { return nodes[2].disk.full() && len(nodes[2].led()) == 0 })
+				advance(5 * time.Second)
+				nodes[0].fill(later, b)
+				nodes[0].settleAll(b)
+				for _, f := range nodes {
+					f.awaitFreedLog()
+				}
+				awaitCopies(t, nodes)
+				nodes[0].wantVerified(3)
+			}, withSmallLog, func(in *instance) {
+				in.cfg.Limits.DiskReserve = reserve
+				in.hooks.DiskFree = func() int64 {
+					if f := full.Load(); f != nil && f.cfg.Name == in.cfg.Name {
+						return max(size.Load()-f.folder().bytesIn("log"), reserve/hardReserveDivisor/2)
+					}
+					return 1 << 40
+				}
+			})
 		})
 	}
 }

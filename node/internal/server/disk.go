@@ -163,6 +163,9 @@ func (d *diskMonitor) checkSnapshotSpace(bytes int64) error {
 	return nil
 }
 
+// reserveForSnapshot returns how much of the reserve a snapshot may use, because it may let the node free its old files.
+func (d *diskMonitor) reserveForSnapshot() int64 { return max(d.free.Load()/2, 0) }
+
 // problem describes a lack of space for the node's state, or returns "".
 func (d *diskMonitor) problem() string {
 	switch {

@@ -72,7 +72,7 @@ type kindInfo struct {
 var kinds = []kindInfo{
 	{noLeader, critical, "Partitions have no leader", "Start the missing nodes with their data folders, or repair the network between them. All acknowledged packets are then available again."},
 	{PacketsLost, critical, "Acknowledged packets were lost", "Send the saved packets again with `dead import --same-ids`, and then delete their files."},
-	{DiskFull, critical, "The disk is full", "Enlarge the disk, or let workers process the backlog. Do not delete files in the data folder."},
+	{DiskFull, critical, "The disk is full or nearly full", "Enlarge the disk, or let workers process the backlog. In the data folder, you may delete only the file BALLAST."},
 	{namespaceFull, critical, "The namespace is at its disk limit", "Let its workers catch up, discard dead letters, or raise the namespace's --disk-bytes."},
 	{backlogFull, critical, "A backlog is full", "Add workers to the group that is behind, or delete that group if it is unused."},
 	{repositoryStopped, critical, "A repository is stopped", "Find the stack trace in the log of the partition's leader, and report it as a bug. Then unpark the repository."},
