@@ -85,8 +85,10 @@ func (n *costNode) publishAndSettle(ctx context.Context, call int) error {
 		packets = append(packets, fmt.Sprintf(`{"repo_id":%q,"unordered":%v,"packet_id":%q,"content":%q}`, repo, n.unordered, packetID(i), strings.Repeat("cXVlc3Rpb24h", 24)))
 	}
 	err := n.post(ctx, "/v1/packets", `{"packets":[`+strings.Join(packets, ",")+`]}`, nil)
-	for left, settled := packetsPerCall, 0; left > 0 && err == nil; left -= settled {
+	for left := packetsPerCall; left > 0 && err == nil; {
+		var settled int
 		settled, err = n.pullAndSettle(ctx, left)
+		left -= settled
 	}
 	return err
 }
