@@ -98,7 +98,7 @@ type Config struct {
 	// MaxLogBytes raises TotalLogBytes on a disk with enough space: the logs may then grow to a
 	// quarter of the free space plus their own size, up to MaxLogBytes, and one group may use half
 	// of that. An unsettled payload takes the same space in the log as in the spill, and leaving it
-	// in the log saves a write.
+	// in the log saves a write. While MayDetach is true, that quarter also lowers TotalLogBytes, down to GroupLogBytes.
 	MaxLogBytes int64
 	// MayDetach reports whether unsettled entries may be detached instead of spilled; see Detacher. Older programs refuse
 	// the log afterwards. It must be fast. nil means never.

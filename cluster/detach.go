@@ -35,6 +35,8 @@ type Detacher interface {
 	SpillDetached(first, upTo uint64, budget int, read func(index uint64) ([]byte, error)) (reached uint64, copied int, err error)
 }
 
+func (e *Engine) mayDetach() bool { return e.cfg.MayDetach != nil && e.cfg.MayDetach() }
+
 // detachStepEntries is how many entries are detached at a time, while the apply loop applies nothing.
 const detachStepEntries = 256
 
@@ -44,7 +46,7 @@ const detachStepEntries = 256
 func (g *raftGroup) detach(upTo uint64) (left bool) {
 	e := g.engine
 	sm, ok := g.sm.(Detacher)
-	if !ok || e.cfg.MayDetach == nil || !e.cfg.MayDetach() {
+	if !ok || !e.mayDetach() {
 		return false
 	}
 	for more := true; more; {

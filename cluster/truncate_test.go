@@ -201,6 +201,22 @@ func TestLogRoom(t *testing.T) {
 	}
 }
 
+// Files that are partly settled are freed only after they have left the log. So the log must not fill a small disk.
+func TestLogTakesAQuarterOfASmallDisk(t *testing.T) {
+	const groups = 4
+	n := openNode(t, vfs.NewMem(), groups, func(c *cluster.Config) {
+		c.GroupLogBytes, c.TotalLogBytes, c.MayDetach = 100<<10, 800<<10, func() bool { return true }
+		c.FreeBytes = func() (int64, bool) { return 200 << 10, true }
+	})
+	for g := range storage.RaftGroupID(groups) {
+		term := n.leader(g)
+		for i := range 60 {
+			n.mustPropose(g, term, packet(1000, byte(i)))
+		}
+	}
+	eventually(t, "truncation", func() bool { return n.log.Truncated(0).Index > cluster.FirstIndex+10 })
+}
+
 // Many small entries are truncated because of their number.
 func TestManyEntriesAreCut(t *testing.T) {
 	n := openNode(t, vfs.NewMem(), 1, func(c *cluster.Config) { c.LogEntries, c.SettledLogBytes = 100, 16<<10 })

@@ -231,7 +231,8 @@ func (t *truncator) holdLimit(g *raftGroup) int64 {
 		sending += int64(x.snapshotSends.Load())
 	}
 	group, total, _ := t.limits(retained)
-	if g.snapshotGoesFar() { // publishers are not slowed for a far receiver, so more log must be kept
+	total = max(total, cfg.TotalLogBytes) // also on a small disk, because the receiver would need another snapshot
+	if g.snapshotGoesFar() {              // publishers are not slowed for a far receiver, so more log must be kept
 		return max(total/groupCount, group/2/max(1, sending))
 	}
 	return total / groupCount
@@ -310,8 +311,11 @@ func (t *truncator) limits(retained int64) (group, total, maxSpill int64) {
 		return group, total, maxSpill
 	}
 	free = max(free, 0)
-	if now := min((free+retained)/freeSpaceDivisor, cfg.MaxLogBytes); now > total {
+	switch now := min((free+retained)/freeSpaceDivisor, cfg.MaxLogBytes); {
+	case now > total:
 		group, total = max(group, now/2), now
+	case t.engine.mayDetach(): // detaching is free, and only then can the collector free the files that are partly settled
+		total = min(total, max((free+retained)/freeSpaceDivisor, group))
 	}
 	return group, total, free / 2
 }
