@@ -70,10 +70,10 @@ func bestSettings(s setting, fsync bool) load.Settings {
 		best.Compression = load.InSender
 	}
 	switch {
-	case fsync:
-		best.Method = load.Atomic
 	case s.rate > 0:
 		best.Method = load.Async // the only method that acknowledges each message at once
+	case fsync:
+		best.Method = load.Atomic
 	}
 	return best
 }
@@ -82,9 +82,11 @@ func bestSettings(s setting, fsync bool) load.Settings {
 // nodes, each stream is also a raft group.
 func streamsFor(s setting, fsync bool) int {
 	switch {
+	case s.oneRepo:
+		return 1
 	case s.nodes == 1 && s.workers:
 		return 4
-	case s.nodes == 1 && s.rate == 0:
+	case s.nodes == 1 && (s.rate == 0 || fsync):
 		return 8
 	case s.nodes > 1 && (fsync || !s.workers):
 		return 1

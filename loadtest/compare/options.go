@@ -101,6 +101,8 @@ func (o *options) work(s setting, settings load.Settings) load.Work {
 		Rate: s.rate, Warmup: o.warmup, Duration: o.duration,
 	}
 	switch {
+	case s.oneRepo: // only one connection keeps a subject's order
+		w.Connections = 1
 	case s.size == sourceFiles:
 		w.Packets, w.Repos, w.Size = o.source, len(o.source.Repos()), max(1, int(o.source.Bytes)/o.source.Files)
 	case s.rate > 0 || settings.Compression == load.InSender:

@@ -32,6 +32,19 @@ func TestPageHasJetStreamWithAndWithoutFsync(t *testing.T) {
 	}
 }
 
+func TestJetStreamCanRunThePagesLoads(t *testing.T) {
+	var o options
+	for _, g := range goals {
+		if g.size == sourceFiles { // these would have to be read
+			continue
+		}
+		work := o.work(g.setting, bestSettings(g.setting, true))
+		if err := work.Validate(); err != nil {
+			t.Errorf("%s: %v", g.title, err)
+		}
+	}
+}
+
 func TestOwnLoadsHaveValidFlags(t *testing.T) {
 	for _, l := range ownLoads {
 		if _, err := loadtest.Parse(strings.Fields(l.flags), io.Discard); err != nil {

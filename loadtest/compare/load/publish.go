@@ -120,7 +120,8 @@ func (r *testRun) batchOf(most int) int {
 // publishAtomic publishes one batch at a time. Several smaller concurrent batches per connection
 // are slower, because each batch has a fixed cost.
 func (r *testRun) publishAtomic(ctx context.Context, js jetstream.JetStream, p *packetSource, m *meter) error {
-	batch := r.newMessages(r.batchOf(r.Window / r.Connections))
+	const serverLimit = 1000 // messages in an atomic batch
+	batch := r.newMessages(min(r.batchOf(r.Window/r.Connections), serverLimit))
 	for more := true; more; more = r.waitForRoom(ctx) {
 		for _, msg := range batch {
 			if !p.fill(msg) {
