@@ -21,7 +21,11 @@ func jetStreamRows(o *options, s setting) (all []*row) {
 			all = append(all, &row{
 				setting: s, system: systemNATS, method: settings.String(), fsync: fsync,
 				measure: func(ctx context.Context) (load.Result, error) {
-					return measureJetStream(ctx, s.nodes, fsync == fsyncAlways, o.work(s, settings))
+					result, err := measureJetStream(ctx, s.nodes, fsync == fsyncAlways, o.work(s, settings))
+					if err != nil && ctx.Err() == nil { // an overloaded server sometimes abandons a batch, which should not end a long run
+						return measureJetStream(ctx, s.nodes, fsync == fsyncAlways, o.work(s, settings))
+					}
+					return result, err
 				},
 			})
 		}
