@@ -50,7 +50,8 @@ type spillReclaimer struct {
 	forgotten   map[repository.PartitionID]uint64 // the value that View.Forgotten had at the last compaction
 }
 
-// compactionPause follows a compaction that has freed too little. It ends early once half of the data that was needed then is gone.
+// compactionPause delays a partition's next compaction after one has freed too little. The pause ends early if the partition's live
+// data shrinks by half.
 type compactionPause struct {
 	until  time.Time
 	needed int64 // bytes
