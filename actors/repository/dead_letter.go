@@ -105,13 +105,17 @@ func (m *Machine) sweepDead(limit int) error {
 	return nil
 }
 
-// loadDeadWithLane loads a dead letter with its repository and lane; x is nil if there is none.
+// loadDeadWithLane loads a dead letter with its repository and lane; x is nil if there is none. If the group no longer
+// blocks, the lane is unblocked first. So the outcome does not depend on how far unblockLanes has come.
 func (m *Machine) loadDeadWithLane(g *state.Group, name string, seq Seq) (x *record.Dead, r *state.Repo, l *state.Lane, err error) {
 	dead, ok, err := m.state.LoadDead(g.Cfg.ID, name, seq)
 	if err != nil || !ok {
 		return nil, nil, nil, err
 	}
 	r, l, err = m.loadFreedLane(g, []byte(name))
+	if err == nil && g.Cfg.OrderPolicy != OrderBlock && m.state.LevelFinished() {
+		err = m.unblockLane(g, []byte(name))
+	}
 	return &dead, r, l, err
 }
 

@@ -89,22 +89,26 @@ func (m *referenceModel) free(id GroupID, limit int) (n int) {
 		}
 		n++
 		g.freed = r.name
-		if l.blocked == 0 {
-			continue
-		}
-		p := r.packets[l.blocked-1]
-		l.blocked = 0
-		r.end(l, p, "dead")
-		if g.cfg.OrderPolicy == OrderPark {
-			l.parkTo = Seq(len(r.packets))
-			m.park(r, l, parkAtOnce)
-		}
+		m.unblock(r, l, g.cfg.OrderPolicy)
 	}
 	if n < limit {
 		g.frees = false
 		n++
 	}
 	return n
+}
+
+func (m *referenceModel) unblock(r *modelRepo, l *modelLane, policy OrderPolicy) {
+	if l.blocked == 0 || policy == OrderBlock {
+		return
+	}
+	p := r.packets[l.blocked-1]
+	l.blocked = 0
+	r.end(l, p, "dead")
+	if policy == OrderPark {
+		l.parkTo = Seq(len(r.packets))
+		m.park(r, l, parkAtOnce)
+	}
 }
 
 // endDead redrives or discards some dead letters.
@@ -181,6 +185,9 @@ func (m *referenceModel) expectDead(action DeadAction, f *DeadFilter, limit int)
 
 func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq Seq) {
 	l, p := r.lanes[g], r.packets[seq-1]
+	if m.first().Config().FeatureLevel >= LevelFinished {
+		m.unblock(r, l, m.groups[g].cfg.OrderPolicy)
+	}
 	delete(l.dead, seq)
 	held := l.blocked == seq
 	if held {

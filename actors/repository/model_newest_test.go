@@ -73,7 +73,7 @@ func newCostlyModel(t testing.TB, seed uint64) *referenceModel {
 		cfg.FeatureLevel = LevelPacked
 	}
 	if seed%4 != 0 {
-		cfg.FeatureLevel = LevelCombined
+		cfg.FeatureLevel = []uint64{LevelFinished, LevelCombined}[seed%2]
 	}
 	m.sel.seen = map[string]int{}
 	m.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })

@@ -119,6 +119,34 @@ func TestPolicyFreesHeldLanes(t *testing.T) {
 	})
 }
 
+// A redrive or discard follows the new policy, even before the background task has unblocked the lane.
+func TestChangedPolicyAppliesAtOnce(t *testing.T) {
+	for _, x := range []struct {
+		policy          OrderPolicy
+		action          DeadAction
+		delivered, dead []Seq
+	}{
+		{OrderSkip, DeadRedrive, []Seq{2, 3}, nil},
+		{OrderPark, DeadRedrive, []Seq{3}, []Seq{2}},
+		{OrderPark, DeadDiscard, nil, []Seq{2}},
+	} {
+		for _, unblocked := range []bool{true, false} {
+			c := newCluster(t)
+			c.do(settings(func(cfg *Config) { cfg.FeatureLevel = LevelFinished }, ordered(OrderBlock)))
+			c.publish("a", 2)
+			c.fail(1, "a")
+			if c.reorder(x.policy); unblocked {
+				c.runMaintenance()
+			}
+			c.endDead(x.action, DeadFilter{Group: 1, Repo: []byte("a"), Seq: 1}, 9)
+			c.runMaintenance()
+			testkit.Equal(t, fmt.Sprint(x, unblocked), [][]Seq{c.take(1, "a"), c.deadSeqs(1)}, [][]Seq{x.delivered, x.dead})
+			c.compare()
+			checkState(t, c.replicas[0])
+		}
+	}
+}
+
 // Lanes that stayed blocked after such a change below LevelCorrected continue once that level is
 // reached.
 func TestCorrectedRulesFreeHeldLanes(t *testing.T) {

@@ -59,12 +59,7 @@ func TestGroupsAreMadeAndChanged(t *testing.T) {
 	if err != nil || redriven.GetRedriven() != 1 {
 		t.Fatalf("redriven %v, %v", redriven, err)
 	}
-	if got := n.failOne("ci"); got != 1 {
-		t.Fatalf("delivered %d, want 1 again", got)
-	}
-	if got := n.failOne("ci"); got != 2 {
-		t.Fatalf("delivered %d, want 2: the group skips now", got)
-	}
+	testkit.Equal(t, "the group skips now, so the redriven packet is the last", []uint64{n.failOne("ci"), n.failOne("ci")}, []uint64{2, 3})
 	list, err := n.rpc.ListGroups(t.Context(), &waystationv1.ListGroupsRequest{})
 	if err != nil || len(list.GetGroups()) != 1 || list.GetGroups()[0].GetVersion() != 2 {
 		t.Fatalf("groups %v, %v", list, err)

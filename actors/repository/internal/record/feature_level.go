@@ -23,6 +23,7 @@ const (
 	LevelPacked = 12
 	// LevelCombined corrects how the features of LevelCostly interact with each other and with older features.
 	LevelCombined = 13
-	// LevelFinished moves an unordered repository into a dedup bucket once its packets are settled.
+	// LevelFinished moves an unordered repository into a dedup bucket once its packets are settled. From this
+	// level a redrive or discard also follows a changed order policy at once.
 	LevelFinished = 14
 )
