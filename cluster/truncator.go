@@ -311,11 +311,12 @@ func (t *truncator) limits(retained int64) (group, total, maxSpill int64) {
 		return group, total, maxSpill
 	}
 	free = max(free, 0)
-	switch now := min((free+retained)/freeSpaceDivisor, cfg.MaxLogBytes); {
+	diskShare := (free + retained) / freeSpaceDivisor
+	switch now := min(diskShare, cfg.MaxLogBytes); {
 	case now > total:
 		group, total = max(group, now/2), now
 	case t.engine.mayDetach(): // detaching is free, and only then can the collector free the files that are partly settled
-		total = min(total, max((free+retained)/freeSpaceDivisor, group))
+		total = min(total, max(diskShare, group))
 	}
 	return group, total, free / 2
 }

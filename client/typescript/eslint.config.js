@@ -3,7 +3,7 @@ import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
 export default defineConfig(
-  { ignores: ["dist", "build", "prebuilt"] },
+  { ignores: ["dist", "build", "prebuilt", "**/.venv"] },
   js.configs.recommended,
   {
     // The web's globals that scripts and drivers use. They import what only Node.js has.

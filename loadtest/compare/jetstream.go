@@ -23,6 +23,7 @@ func jetStreamRows(o *options, s setting) (all []*row) {
 				measure: func(ctx context.Context) (load.Result, error) {
 					result, err := measureJetStream(ctx, s.nodes, fsync == fsyncAlways, o.work(s, settings))
 					if err != nil && ctx.Err() == nil { // an overloaded server sometimes abandons a batch, which should not end a long run
+						fmt.Fprintf(os.Stderr, "repeating a JetStream row that failed: %v\n", err)
 						return measureJetStream(ctx, s.nodes, fsync == fsyncAlways, o.work(s, settings))
 					}
 					return result, err

@@ -58,7 +58,7 @@ func (p *Plot) SVG() string {
 	for _, s := range p.Series {
 		c.lines = append(c.lines, chartLine{Series: s})
 	}
-	c.x, c.y = fitAxis(c.lines, 0, p.LogX, formatTick), fitAxis(c.lines, 1, p.LogY, formatTick)
+	c.x, c.y = fitAxis(c.lines, 0, false, formatTick), fitAxis(c.lines, 1, p.LogY, formatTick)
 
 	var b strings.Builder
 	writeLine(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %[1]d %[2]d" width="%[1]d" height="%[2]d" font-family="system-ui,sans-serif" font-size="12" fill="#222">`,

@@ -21,10 +21,9 @@ type Scenario struct {
 // Plot is a line chart.
 type Plot struct {
 	Title string `json:"title"`
-	// X and Y label the axes, with units. LogX and LogY make an axis logarithmic.
+	// X and Y label the axes, with units. LogY makes the y axis logarithmic.
 	X      string   `json:"x"`
 	Y      string   `json:"y"`
-	LogX   bool     `json:"log_x,omitempty"`
 	LogY   bool     `json:"log_y,omitempty"`
 	Series []Series `json:"series"`
 }

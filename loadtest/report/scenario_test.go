@@ -31,9 +31,9 @@ func TestMissedGoalShowsInTheVerdict(t *testing.T) {
 func TestPageIsWhole(t *testing.T) {
 	plots := []Plot{
 		{Title: "a < b", X: "s", Y: "1/s", Series: []Series{{"one", [][2]float64{{0, 1}, {1, 17_000}}}, {"two", [][2]float64{{0, 3}}}}},
-		{Title: "logarithmic", X: "depth", Y: "ms", LogX: true, LogY: true, Series: []Series{{"one", [][2]float64{{1, 0.5}, {1000, 70}}}}},
+		{Title: "logarithmic", X: "depth", Y: "ms", LogY: true, Series: []Series{{"one", [][2]float64{{1, 0.5}, {1000, 70}}}}},
 		{Title: "nothing", X: "x", Y: "y"},
-		{Title: "zeros", X: "x", Y: "y", LogX: true, Series: []Series{{"none", [][2]float64{{0, 0}}}}},
+		{Title: "zeros", X: "x", Y: "y", LogY: true, Series: []Series{{"none", [][2]float64{{0, 0}}}}},
 	}
 	r := New(verify.Totals{}, Figures{})
 	r.Add(&Scenario{Name: "x", Lines: []string{"a & b"}, Plots: plots})

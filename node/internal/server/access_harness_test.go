@@ -295,13 +295,20 @@ func (h keyHolder) openWorkFor(group string) (stream waystationv1.Waystation_Wor
 	h.t.Helper()
 	await(h.t, "a work stream", func() bool {
 		var err error
-		if stream, err = h.n.rpc.Work(h.context(h.t.Context())); err == nil {
-			_ = stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: group, Credit: 1}}) // Recv has the reason
-			_, err = stream.Recv()
-		}
+		stream, err = h.tryWork(group)
 		return err == nil
 	})
 	return stream
+}
+
+// tryWork opens a work stream, and waits for the node's first answer.
+func (h keyHolder) tryWork(group string) (waystationv1.Waystation_WorkClient, error) {
+	stream, err := h.n.rpc.Work(h.context(h.t.Context()))
+	if err == nil {
+		_ = stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: group, Credit: 1}}) // Recv has the reason
+		_, err = stream.Recv()
+	}
+	return stream, err
 }
 
 // openPublish returns a publish stream that the node has admitted.

@@ -193,10 +193,7 @@ func (h keyHolder) keepWorking(group string) {
 	h.t.Cleanup(running.Wait)
 	running.Go(func() {
 		for ctx := h.t.Context(); cadence.Sleep(ctx, 10*time.Millisecond); {
-			stream, err := h.n.rpc.Work(h.context(ctx))
-			if err == nil {
-				_ = stream.Send(&waystationv1.WorkRequest{Open: &waystationv1.WorkOpen{Group: group, Credit: 1}}) // Recv has the reason
-			}
+			stream, err := h.tryWork(group)
 			for err == nil {
 				_, err = stream.Recv()
 			}
