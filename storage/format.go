@@ -24,9 +24,12 @@ const (
 	// FinishedStateFormat is the format of a state, an export or a backup that may hold the records of feature level 14.
 	FinishedStateFormat = 16
 
+	// TenantsStateFormat is the format of a state, an export or a backup that may hold the records of feature level 15.
+	TenantsStateFormat = 17
+
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = FinishedStateFormat
+	newestStateFormat = TenantsStateFormat
 )
 
 const formatFile = "FORMAT"

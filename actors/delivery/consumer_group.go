@@ -24,6 +24,8 @@ type consumerGroup struct {
 	readyLanes       atomic.Int64                        // lanes in all windows
 	readyByPriority  [repository.Priorities]atomic.Int64 // readyLanes by priority
 	turns            priorityTurns
+	tenants          tenantTurns
+	promotedWindows  atomic.Int32                         // the windows whose first lane is promoted
 	nextPartition    [repository.Priorities]atomic.Uint32 // for each priority, the partition at which pickLanes starts
 	onDemandSessions atomic.Int32                         // connected sessions that are on-demand
 	usedMs           atomic.Int64                         // when the group last had a connected worker, on the monotonic clock
@@ -63,6 +65,7 @@ func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 func (g *consumerGroup) setConfig(cfg *repository.GroupConfig) {
 	old := g.cfg.Swap(cfg)
 	g.limiter.setLimit(pacedRate(cfg))
+	g.tenants.setWeights(cfg.Fairness)
 	if old != nil && old.Paused && !cfg.Paused {
 		g.service.spawnLocked(func() { g.wake(wakeAll) }) // waking a session takes the service's lock
 	}

@@ -113,8 +113,15 @@ func (s *session) candidate() lease.Candidate {
 // pickLanes moves at most the requested number of lanes into cb.picked. It divides them among the priorities, and then among the partitions.
 // The starting partition rotates separately for each priority, because a shared rotation could skip the same partitions every time.
 func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
+	if g.pickPromoted(cb) {
+		return
+	}
 	cb.priorityShares = g.splitByPriority(want, cb.priorityShares[:0])
 	for _, x := range cb.priorityShares {
+		if g.cfg.Load().FairBy != "" {
+			g.pickInTurn(cb, x.Priority, x.Lanes)
+			continue
+		}
 		cb.counts = cb.counts[:0]
 		for i := range g.windows {
 			n := 0

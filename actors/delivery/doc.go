@@ -5,8 +5,10 @@
 // settlement. Then:
 //
 //	dispatch.go       which worker gets a repository
+//	tenants.go        which tenant's turn it is, and promoted repositories
 //	leader.go         the goroutine of a led partition
 //	leader_leases.go  deadlines, expiry, and loading leases after an election
+//	leader_pages.go   reading the ready index into memory
 //	settle.go         settlements
 //	session_growth.go adding a busy lane's next packets to its lease
 //	payloads.go       reading the packets that are handed out

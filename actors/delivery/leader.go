@@ -272,10 +272,16 @@ func (pl *partitionLeader) UpdateSettings(groups []repository.GroupConfig) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	for i := range groups {
-		if w := pl.windows[groups[i].ID]; w != nil { // new settings can start a backfill, which the window detects only when it reads a page
-			w.WakeAt(pl.service.cfg.NowMs())
-			pl.wake()
+		w := pl.windows[groups[i].ID]
+		if w == nil {
+			continue
 		}
+		w.WakeAt(pl.service.cfg.NowMs()) // new settings can start a backfill, which the window detects only when it reads a page
+		if w.fairness.FairBy != w.g.cfg.Load().FairBy {
+			pl.closeWindowLocked(w)
+			pl.openWindowLocked(w.g)
+		}
+		pl.wake()
 	}
 }
 

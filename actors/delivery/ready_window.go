@@ -14,6 +14,9 @@ type readyWindow struct {
 	g            *consumerGroup
 	ready        [repository.Priorities]atomic.Int32
 	total        int
+	fairness     repository.Fairness                  // only FairBy is set; the window is replaced when that setting changes
+	firstTurns   [repository.Priorities]atomic.Uint64 // see publishTurns; the values are float64 bits
+	hasPromoted  bool
 	backfilling  bool        // a backfill command is in flight
 	backfilled   bool        // a backfill command has succeeded
 	loaded       atomic.Bool // see markLoaded
@@ -35,23 +38,16 @@ type readyWindow struct {
 // command, whose end requests a page. The caller holds the leader's lock.
 func (w *readyWindow) wantsPage(nowMs int64) bool { return !w.backfilling && w.WantsPage(nowMs) }
 
-// addPage adds the lanes of a page, whose cursor is next. It returns the cursor to continue at, and
-// whether it skipped lanes. When the window is full for one priority, it continues with the next
-// priority.
-func (w *readyWindow) addPage(lanes []repository.LaneEvent, next []byte) (_ []byte, full bool) {
-	room := true
+// addPage adds a part of a page. It returns the lanes that are new in the window, in the argument's memory.
+func (w *readyWindow) addPage(lanes []repository.LaneEvent) (added []repository.LaneEvent) {
+	added = lanes[:0]
 	for i := range lanes {
-		room = w.Fill(lanes[i].Repo, lanes[i].Priority)
+		e := &lanes[i]
+		if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.routeToVariant(e.Repo, e.Priority) && w.Fill(e) {
+			added = append(added, *e)
+		}
 	}
-	if next == nil || room {
-		return next, false
-	}
-	priority := lanes[len(lanes)-1].Priority
-	w.MarkOverflow(priority)
-	if priority++; priority == repository.Priorities {
-		return nil, true
-	}
-	return repository.ReadyCursorAt(priority), true
+	return added
 }
 
 // markLoaded is called once the window has read the whole index, or the first lanes of a long or
@@ -75,6 +71,7 @@ func (w *readyWindow) updateCounts() int {
 		return 0
 	}
 	w.markBusy()
+	w.publishTurns()
 	total := 0
 	for r := range repository.Priority(repository.Priorities) {
 		n := w.pickable(r)
@@ -109,16 +106,16 @@ func (w *readyWindow) readyCount() (n int32) {
 
 // Add is lease.ReadyWindow.Add, except that the variant's lanes go to variantLanes. In the window,
 // stable workers would keep dropping such a lane, and it would keep being read from the index.
-func (w *readyWindow) Add(repo string, priority repository.Priority, readyMs, nowMs int64) (grown bool) {
-	if readyMs <= nowMs && w.routeToVariant(repo, priority) {
+func (w *readyWindow) Add(e repository.LaneEvent, nowMs int64) (grown bool) {
+	priority := e.Priority
+	if e.Promoted {
+		priority = repository.PriorityHigh
+	}
+	if e.ReadyMs <= nowMs && w.routeToVariant(e.Repo, priority) {
 		return false
 	}
-	return w.ReadyWindow.Add(repo, priority, readyMs, nowMs)
-}
-
-// Fill is lease.ReadyWindow.Fill, unless the lane is the variant's.
-func (w *readyWindow) Fill(repo string, priority repository.Priority) (room bool) {
-	return w.routeToVariant(repo, priority) || w.ReadyWindow.Fill(repo, priority)
+	e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant)
+	return w.ReadyWindow.Add(&e, nowMs)
 }
 
 // Put is lease.ReadyWindow.Put, unless the lane is the variant's.
@@ -158,4 +155,5 @@ func (w *readyWindow) divertToVariant(l *lease.ReadyLane) bool {
 func (w *readyWindow) clearVariantLanes() {
 	w.g.variants.readyLanes.Add(-int64(len(w.variantLanes.names)))
 	w.variantLanes = variantLaneQueue{}
+	w.Rewind()
 }

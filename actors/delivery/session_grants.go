@@ -275,6 +275,9 @@ func (op *grantOp) done(res *repository.GrantResult, err error) {
 			op.leader.limitsChanged(op.cmd.Group)
 		case repository.NotReady:
 			readyMs = max(res.ReadyMs, op.leader.service.cfg.NowMs()+clockSlackMs)
+		case repository.OK:
+			op.chargeTenant()
+			action = dropLane
 		default:
 			action = dropLane
 		}

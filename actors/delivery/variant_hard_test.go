@@ -52,7 +52,7 @@ func TestVariantForgetsAShutWindow(t *testing.T) {
 		d.proposer.Resign(d.partition("a").Group())
 		actorstest.Pass(time.Second)
 		k.mu.Lock()
-		w.addPage([]repository.LaneEvent{{Repo: "a"}}, nil)
+		w.addPage([]repository.LaneEvent{{Repo: "a"}})
 		k.mu.Unlock()
 		if n := canary.s.g.variants.readyLanes.Load(); n != 0 {
 			t.Fatalf("%d lanes count as ready, of no partition", n)

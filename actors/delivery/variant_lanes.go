@@ -84,7 +84,7 @@ func (pl *partitionLeader) takeVariantLanes(g *consumerGroup, n int, cb *command
 			cb.picked = append(cb.picked, pickedLane{pl, w, l, pl.term})
 			n--
 		} else {
-			w.ReadyWindow.Add(repo, priority, 0, 0)
+			w.ReadyWindow.Add(&repository.LaneEvent{Repo: repo, Priority: priority}, 0)
 		}
 	}
 	if w.variantLanes.overflowed && len(w.variantLanes.names)*4 < pl.service.cfg.WindowLanes {
@@ -93,6 +93,7 @@ func (pl *partitionLeader) takeVariantLanes(g *consumerGroup, n int, cb *command
 		if n == wanted { // all lanes are being granted, and a page right now would find the same ones
 			atMs++
 		}
+		w.Rewind()
 		w.WakeAt(atMs)
 		pl.wake()
 	}

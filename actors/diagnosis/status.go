@@ -18,6 +18,9 @@ func Of(f *Facts) Status {
 	if f.Group.Paused && s.Reason != Paused {
 		s.Text += "; the group is paused"
 	}
+	if f.Lane.Promoted {
+		s.Text += "; the repository is promoted"
+	}
 	if f.BacklogAtLimit && s.Reason != BacklogFull {
 		s.Text += "; " + f.fullBacklogText()
 	}

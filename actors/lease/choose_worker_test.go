@@ -65,9 +65,9 @@ func TestOwner(t *testing.T) {
 
 // TakePreferred returns preferred lanes out of order, but skips no lane for ever.
 func TestWindowTakeFor(t *testing.T) {
-	w := NewReadyWindow(100)
+	w := NewReadyWindow(100, nil)
 	for i := range 40 {
-		w.Add(fmt.Sprint(i), repository.PriorityNormal, 0, 0)
+		w.Add(event(fmt.Sprint(i), repository.PriorityNormal, 0), 0)
 	}
 	odd := func(repo string) bool { return repo[len(repo)-1]%2 == 1 }
 	var got []string

@@ -9,6 +9,7 @@
 //
 //   - [ReadyWindow] (ready_window.go) takes lane events and pages of the replicated ready index, and returns the
 //     next lane to grant.
+//   - [TenantClock] (tenant_clock.go) takes the costs of grants, and returns the turns of the tenants' next lanes.
 //   - [PriorityScheduler] (priority_scheduler.go) and [PlanShares] (plan.go) take counts of ready lanes, and return
 //     how many to take from each priority and each partition.
 //   - [ChooseWorker] and [StickyOwner] (choose_worker.go) take the waiting workers, and return the one that gets a

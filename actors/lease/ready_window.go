@@ -2,19 +2,20 @@ package lease
 
 import (
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/fifo"
 )
 
-// ReadyLane is a ready lane in a ReadyWindow.
+// ReadyLane is a ready lane in a ReadyWindow. Its exported fields do not change while it is taken.
 type ReadyLane struct {
 	Repo     string
+	Tenant   string  // empty if the lane takes its turns alone
+	Turn     float64 // lanes are taken in this order, and then in the order of their arrival
 	Priority repository.Priority
 
-	state        laneState
-	generation   uint64 // only the queuedLane with this generation is valid
-	readyAgain   bool   // true if an event arrived while the lane was taken; nextPriority is that event's priority
-	skipped      uint8  // how often TakePreferred preferred a later lane
-	nextPriority repository.Priority
+	state      laneState
+	skipped    uint8                 // how often TakePreferred preferred a later lane
+	indexMs    int64                 // its time in the ready index; 0: unknown
+	generation uint64                // only the queuedLane with this generation is valid
+	again      *repository.LaneEvent // the last event that arrived while the lane was taken
 }
 
 type laneState uint8
@@ -25,83 +26,87 @@ const (
 	laneDropped
 )
 
-type queuedLane struct {
-	lane       *ReadyLane
-	generation uint64
+// promotedTurn is the Turn of a promoted lane. All other turns are 0 or more.
+const promotedTurn = -1
+
+// assign sets the lane's place from an event. A promoted lane goes to the front of the highest priority.
+func (l *ReadyLane) assign(e *repository.LaneEvent) {
+	l.Tenant, l.Turn, l.Priority, l.indexMs, l.again, l.skipped = e.Tenant, 0, e.Priority, e.IndexMs, nil, 0
+	if e.Promoted {
+		l.Tenant, l.Turn, l.Priority = "", promotedTurn, repository.PriorityHigh
+	}
 }
 
-func (p queuedLane) isReady() bool {
-	return p.lane.generation == p.generation && p.lane.state == laneReady
+// isPlacedFor reports whether the event leaves the lane where it is. A new tenant applies only from the lane's next
+// turn. Otherwise a lane whose tenant keeps changing would never reach the front.
+func (l *ReadyLane) isPlacedFor(e *repository.LaneEvent) bool {
+	return (l.Turn == promotedTurn) == e.Promoted && (e.Promoted || l.Priority == e.Priority)
 }
 
 // ReadyWindow is a bounded in-memory part of one group's ready index in one partition. The
 // replicated index is authoritative. A superfluous lane in the window costs a state read, while a
 // missing lane waits for the next page. So in doubt the window keeps a lane.
+//
+// lane_queue.go has the order in which lanes are taken, and ready_page.go how the window is filled from the index.
 type ReadyWindow struct {
-	limit        int
-	lanes        map[string]*ReadyLane
-	queues       [repository.Priorities]fifo.Queue[queuedLane]
-	ready        [repository.Priorities]int
-	overflow     [repository.Priorities]bool // the index has ready lanes that the window lacks
-	unindexed    bool                        // the index itself may still lack lanes
-	paging       bool                        // a page is being read
-	nextOverflow [repository.Priorities]bool // the value of overflow after the current page
-	nextReadyMs  int64                       // when the next delayed lane becomes ready; 0: none
-	generation   uint64
+	limit       int
+	lanes       map[string]*ReadyLane
+	queues      [repository.Priorities]laneQueue
+	unindexed   bool  // the index itself may still lack lanes
+	paging      bool  // a page is being read
+	cut         bool  // the last page ended early
+	nextReadyMs int64 // when the next delayed lane becomes ready; 0: none
 }
 
-// NewReadyWindow returns a window for at most limit ready lanes per priority. It starts empty and wants
-// a page.
-func NewReadyWindow(limit int) *ReadyWindow {
-	return &ReadyWindow{limit: max(limit, 1), lanes: map[string]*ReadyLane{}, unindexed: true}
+// NewReadyWindow returns a window that holds, for each priority, at most limit ready lanes without a tenant. It also
+// holds a bounded number of each tenant's lanes. If turns is nil, each tenant gets as many turns as one lane without a
+// tenant. The window starts empty and wants a page.
+func NewReadyWindow(limit int, turns Turns) *ReadyWindow {
+	w := &ReadyWindow{limit: max(limit, 1), lanes: map[string]*ReadyLane{}, unindexed: true}
+	for r := range w.queues {
+		w.queues[r] = laneQueue{priority: repository.Priority(r), limit: w.limit, turns: turns}
+	}
+	return w
 }
 
 // Ready returns how many lanes of a priority can be taken.
-func (w *ReadyWindow) Ready(r repository.Priority) int { return w.ready[r] }
+func (w *ReadyWindow) Ready(r repository.Priority) int { return w.queues[r].ready }
 
-// Add records that a lane is ready now or at readyMs, and reports whether there is one more lane to
+// Add records that a lane is ready now or at e.ReadyMs, and reports whether there is one more lane to
 // take. If the priority has overflowed, a new lane stays in the index behind the lanes that wait
 // there. Otherwise lanes that become ready again and again would starve them.
-func (w *ReadyWindow) Add(repo string, priority repository.Priority, readyMs, nowMs int64) (grown bool) {
-	if readyMs > nowMs {
-		w.WakeAt(readyMs)
+func (w *ReadyWindow) Add(e *repository.LaneEvent, nowMs int64) (grown bool) {
+	if e.ReadyMs > nowMs {
+		w.queues[e.Priority].markUnseen(e.ReadyMs)
+		w.WakeAt(e.ReadyMs)
 		return false
 	}
-	l := w.lanes[repo]
-	if l == nil && w.overflow[priority] { // also while a page is being read: that page brings the lanes that waited
-		w.nextOverflow[priority] = true
-		return false
-	}
-	return w.insert(l, repo, priority)
+	return w.insert(e, false)
 }
 
-// Fill adds a lane from a page, between BeginPage and EndPage. It returns false once the priority
-// is full.
-func (w *ReadyWindow) Fill(repo string, priority repository.Priority) (room bool) {
-	w.insert(w.lanes[repo], repo, priority)
-	return w.ready[priority] < w.limit
-}
-
-func (w *ReadyWindow) insert(l *ReadyLane, repo string, priority repository.Priority) (grown bool) {
-	switch {
-	case l == nil && w.ready[priority] >= w.limit:
-		w.overflow[priority], w.nextOverflow[priority] = true, true
-		return false
+// insert adds or moves a lane. paged is true if the lane comes from a page, and false for an event.
+func (w *ReadyWindow) insert(e *repository.LaneEvent, paged bool) (grown bool) {
+	switch l := w.lanes[e.Repo]; {
 	case l == nil:
-		l = &ReadyLane{Repo: repo}
-		w.lanes[repo] = l
+		if grown = w.queues[e.Priority].admits(e, paged); grown {
+			l = &ReadyLane{Repo: e.Repo}
+			w.lanes[e.Repo] = l
+			w.push(l, e)
+		}
 	case l.state == laneTaken:
-		l.readyAgain, l.nextPriority = true, priority
-		return false
-	case l.Priority == priority:
-		return false
+		l.again = new(*e)
+	case l.isPlacedFor(e):
+		l.indexMs = min(l.indexMs, e.IndexMs)
 	default:
-		w.ready[l.Priority]--
-		w.push(l, priority)
-		return false
+		w.queues[l.Priority].remove(l)
+		w.push(l, e)
 	}
-	w.push(l, priority)
-	return true
+	return grown
+}
+
+func (w *ReadyWindow) push(l *ReadyLane, e *repository.LaneEvent) {
+	l.assign(e)
+	w.queues[l.Priority].push(l)
 }
 
 // WakeAt records that some lane becomes ready at readyMs, so that a page is wanted then.
@@ -111,35 +116,42 @@ func (w *ReadyWindow) WakeAt(readyMs int64) {
 	}
 }
 
-func (w *ReadyWindow) push(l *ReadyLane, priority repository.Priority) {
-	w.generation++
-	l.Priority, l.state, l.generation, l.readyAgain, l.skipped = priority, laneReady, w.generation, false, 0
-	w.queues[priority].Push(queuedLane{l, w.generation})
-	w.ready[priority]++
-}
-
-// Take returns the lane of a priority that has been ready longest. The caller must return it with
-// Put, Drop or DropUntil.
+// Take returns the lane of a priority whose turn it is. The caller must return it with Put, Drop or DropUntil.
 func (w *ReadyWindow) Take(priority repository.Priority) (*ReadyLane, bool) {
-	for q := &w.queues[priority]; q.Len() > 0; {
-		if p := q.Pop(); p.isReady() {
-			p.lane.state = laneTaken
-			w.ready[priority]--
-			return p.lane, true
-		}
+	q := &w.queues[priority]
+	l := q.first()
+	if l != nil {
+		q.order.Pop()
+		q.remove(l)
 	}
-	return nil, false
+	return l, l != nil
 }
 
-// First returns the lane of the given priority that has been ready longest, or "". It skips lanes that the callback rejects. The lane stays in the window.
+// FirstTurn returns the Turn of the lane that Take would return, or 0 if there is none. It is negative for a promoted lane.
+func (w *ReadyWindow) FirstTurn(priority repository.Priority) float64 {
+	if l := w.queues[priority].first(); l != nil {
+		return l.Turn
+	}
+	return 0
+}
+
+// First returns the first lane of the given priority that the callback accepts, or "". The lane stays in the window.
 func (w *ReadyWindow) First(priority repository.Priority, accept func(repo string) bool) string {
 	q := &w.queues[priority]
-	for q.Len() > 0 && !q.Peek(0).isReady() { // drop stale elements, because Claim does not remove its lane from the queue
-		q.Pop()
-	}
-	for _, p := range q.Items() {
+	q.first() // drop stale elements, because Claim does not remove its lane from the queue
+	for _, p := range q.order.Items() {
 		if p.isReady() && accept(p.lane.Repo) {
 			return p.lane.Repo
+		}
+	}
+	for _, p := range q.order.Items() {
+		if !p.isReady() || p.lane.Tenant == "" {
+			continue
+		}
+		for _, x := range q.tenants[p.lane.Tenant].rest.Items() {
+			if x.isReady() && accept(x.lane.Repo) {
+				return x.lane.Repo
+			}
 		}
 	}
 	return ""
@@ -149,25 +161,25 @@ func (w *ReadyWindow) First(priority repository.Priority, accept func(repo strin
 const maxSkips = 16
 
 // TakePreferred is like Take, but returns a preferred lane if there is one among the next few. It never
-// skips a lane more than maxSkips times.
+// skips a lane more than maxSkips times, and never a lane with an earlier Turn.
 func (w *ReadyWindow) TakePreferred(priority repository.Priority, preferred func(repo string) bool) (*ReadyLane, bool) {
-	queued := w.queues[priority].Items()
+	q := &w.queues[priority]
+	first, queued := q.first(), q.order.Items()
 	var before [maxSkips]*ReadyLane
 	n := 0
 	for i := 0; i < len(queued) && n < maxSkips; i++ {
 		l := queued[i].lane
-		if l == nil || l.generation != queued[i].generation || l.state != laneReady {
+		if !queued[i].isReady() {
 			continue
 		}
-		if l.skipped >= maxSkips {
+		if l.skipped >= maxSkips || l.Turn > first.Turn {
 			break
 		}
 		if preferred(l.Repo) {
 			for _, x := range before[:n] {
 				x.skipped++
 			}
-			l.state = laneTaken // this invalidates its queuedLane
-			w.ready[priority]--
+			q.remove(l)
 			return l, true
 		}
 		before[n] = l
@@ -182,27 +194,24 @@ func (w *ReadyWindow) Claim(repo string, priority repository.Priority) (*ReadyLa
 	l := w.lanes[repo]
 	switch {
 	case l == nil:
-		l = &ReadyLane{Repo: repo, Priority: priority}
+		l = &ReadyLane{Repo: repo, Priority: priority, state: laneTaken}
 		w.lanes[repo] = l
 	case l.state == laneTaken:
 		return nil, false
 	default:
-		w.ready[l.Priority]--
-		w.generation++
-		l.generation = w.generation
+		w.queues[l.Priority].remove(l)
 	}
-	l.state = laneTaken
 	return l, true
 }
 
 // Idle reports whether no lane is ready, in the window or in the index.
 func (w *ReadyWindow) Idle() bool {
-	for r := range w.ready {
-		if w.ready[r] > 0 || w.overflow[r] {
+	for r := range w.queues {
+		if q := &w.queues[r]; q.ready > 0 || q.overflow || len(q.tenants) > 0 {
 			return false
 		}
 	}
-	return !w.unindexed && !w.paging
+	return !w.unindexed && !w.paging && !w.cut
 }
 
 // ClaimAhead claims a lane that is about to become ready. It succeeds only if the window is idle,
@@ -214,19 +223,18 @@ func (w *ReadyWindow) ClaimAhead(repo string, priority repository.Priority) (*Re
 	return w.Claim(repo, priority)
 }
 
-// Put returns a taken lane that is still ready to the front of its queue. It reports whether there
-// is one more lane to take.
+// Put returns a taken lane that is still ready to the place that it had. Return several lanes in reverse order.
+// It reports whether there is one more lane to take.
 func (w *ReadyWindow) Put(l *ReadyLane) bool {
 	if l.state != laneTaken {
 		return false
 	}
-	if l.readyAgain {
-		l.Priority = l.nextPriority
+	if e := l.again; e != nil && (l.indexMs == 0 || !l.isPlacedFor(e)) {
+		l.assign(e)
+	} else if e != nil {
+		l.indexMs, l.again = min(l.indexMs, e.IndexMs), nil
 	}
-	w.ready[l.Priority]++
-	w.generation++
-	l.state, l.generation, l.readyAgain = laneReady, w.generation, false
-	w.queues[l.Priority].PushFront(queuedLane{l, w.generation})
+	w.queues[l.Priority].pushFront(l)
 	return true
 }
 
@@ -236,71 +244,22 @@ func (w *ReadyWindow) Drop(l *ReadyLane) (back bool) {
 	if l.state != laneTaken {
 		return false
 	}
-	switch {
-	case l.readyAgain && !w.overflow[l.nextPriority]:
-		w.push(l, l.nextPriority)
+	if e := l.again; e != nil && w.queues[e.Priority].admits(e, false) {
+		w.push(l, e)
 		return true
-	case l.readyAgain:
-		w.nextOverflow[l.nextPriority] = true
 	}
 	l.state = laneDropped
 	delete(w.lanes, l.Repo)
 	return false
 }
 
-// DropUntil is Drop for a lane that becomes ready at readyMs.
+// DropUntil is Drop for a lane that may still be in the index, and should be read again at readyMs.
 func (w *ReadyWindow) DropUntil(l *ReadyLane, readyMs int64) (back bool) {
 	w.WakeAt(readyMs)
+	if l.indexMs == 0 || l.Turn == promotedTurn { // its place in the index is unknown
+		w.Rewind()
+	} else {
+		w.queues[l.Priority].readAgain(l)
+	}
 	return w.Drop(l)
-}
-
-// WantsPage reports whether a page of the index should be read now: a delayed lane has become
-// ready, or the window is low and more lanes may exist.
-func (w *ReadyWindow) WantsPage(nowMs int64) bool {
-	if w.paging {
-		return false
-	}
-	for r, more := range w.overflow {
-		if more && w.ready[r]*4 < w.limit {
-			return true
-		}
-	}
-	return w.nextReadyMs != 0 && w.nextReadyMs <= nowMs || w.unindexed && w.IsLow()
-}
-
-// Postpone requests a page at atMs. Until the next page, unindexed lanes do not trigger an earlier
-// one.
-func (w *ReadyWindow) Postpone(atMs int64) {
-	w.unindexed = false
-	w.WakeAt(atMs)
-}
-
-// IsLow reports whether the window's ready lanes total less than a quarter of one priority's limit.
-func (w *ReadyWindow) IsLow() bool {
-	n := 0
-	for _, c := range w.ready {
-		n += c
-	}
-	return n*4 < w.limit
-}
-
-// NextMs returns when the passing of time alone makes WantsPage true, or 0 for never.
-func (w *ReadyWindow) NextMs() int64 { return w.nextReadyMs }
-
-// BeginPage must be called before a page is read, so that events during the read are not lost. The
-// caller then passes each priority's lanes to Fill in index order, until Fill returns false.
-func (w *ReadyWindow) BeginPage() {
-	w.paging, w.nextOverflow, w.unindexed, w.nextReadyMs = true, [repository.Priorities]bool{}, false, 0
-}
-
-// MarkOverflow records that the index has more ready lanes of a priority than the page includes.
-func (w *ReadyWindow) MarkOverflow(priority repository.Priority) { w.nextOverflow[priority] = true }
-
-// EndPage must be called after the page's lanes were added. unindexed is true if the index may
-// still lack lanes. nextMs is when the next delayed lane becomes ready, or 0.
-func (w *ReadyWindow) EndPage(unindexed bool, nextMs int64) {
-	w.paging, w.overflow, w.unindexed = false, w.nextOverflow, unindexed
-	if nextMs > 0 {
-		w.WakeAt(nextMs)
-	}
 }

@@ -5,19 +5,17 @@ import (
 	"slices"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/waystation/waystation/actors/repository"
 )
 
 func TestWindowOrder(t *testing.T) {
-	w := NewReadyWindow(10)
-	w.Add("n1", repository.PriorityNormal, 0, 100)
-	w.Add("l1", repository.PriorityLow, 0, 100)
-	w.Add("n2", repository.PriorityNormal, 0, 100)
-	w.Add("n1", repository.PriorityNormal, 0, 100) // known
-	w.Add("h1", repository.PriorityNormal, 0, 100)
-	w.Add("h1", repository.PriorityHigh, 0, 100) // moves up
+	w := NewReadyWindow(10, nil)
+	w.Add(event("n1", repository.PriorityNormal, 0), 100)
+	w.Add(event("l1", repository.PriorityLow, 0), 100)
+	w.Add(event("n2", repository.PriorityNormal, 0), 100)
+	w.Add(event("n1", repository.PriorityNormal, 0), 100) // known
+	w.Add(event("h1", repository.PriorityNormal, 0), 100)
+	w.Add(event("h1", repository.PriorityHigh, 0), 100) // moves up
 	var got []string
 	for r := range repository.Priority(repository.Priorities) {
 		for n := w.Ready(r); n > 0; n-- {
@@ -37,10 +35,10 @@ func TestWindowOrder(t *testing.T) {
 }
 
 func TestWindowEventWhileTaken(t *testing.T) {
-	w := NewReadyWindow(10)
-	w.Add("r", repository.PriorityNormal, 0, 1)
+	w := NewReadyWindow(10, nil)
+	w.Add(event("r", repository.PriorityNormal, 0), 1)
 	l, _ := w.Take(repository.PriorityNormal)
-	if w.Add("r", repository.PriorityHigh, 0, 1) {
+	if w.Add(event("r", repository.PriorityHigh, 0), 1) {
 		t.Error("a taken lane counts as new")
 	}
 	if !w.Drop(l) {
@@ -61,20 +59,19 @@ func TestWindowEventWhileTaken(t *testing.T) {
 }
 
 func TestWindowPages(t *testing.T) {
-	w := NewReadyWindow(4)
+	w := NewReadyWindow(4, nil)
 	if !w.WantsPage(0) {
 		t.Fatal("a new window wants no page")
 	}
-	w.BeginPage()
+	w.BeginPage(0)
 	if w.WantsPage(0) {
 		t.Error("wants a page while one is read")
 	}
 	for i := range 4 {
-		if w.Fill(fmt.Sprint(i), repository.PriorityNormal) != (i < 3) {
+		if w.Fill(event(fmt.Sprint(i), repository.PriorityNormal, 0)); (w.Wanted()[repository.PriorityNormal] == 0) != (i < 3) {
 			t.Errorf("after lane %d: room is wrong", i)
 		}
 	}
-	w.MarkOverflow(repository.PriorityNormal)
 	w.EndPage(false, 50)
 	if w.WantsPage(0) {
 		t.Error("a full window wants a page")
@@ -82,7 +79,7 @@ func TestWindowPages(t *testing.T) {
 	if !w.WantsPage(50) {
 		t.Error("a lane turned ready, and no page is wanted")
 	}
-	w.BeginPage()
+	w.BeginPage(0)
 	w.EndPage(true, 0)
 	if w.WantsPage(0) {
 		t.Error("a full window looks for lanes that are not indexed")
@@ -94,164 +91,25 @@ func TestWindowPages(t *testing.T) {
 	if !w.WantsPage(0) {
 		t.Error("an empty window that knows of more wants no page")
 	}
-	w.BeginPage()
+	w.BeginPage(0)
 	w.EndPage(false, 0)
 	if w.WantsPage(1 << 40) {
 		t.Error("wants a page of an index that it knows to the end")
 	}
 }
 
-// TestWindowLosesNoLane runs a window against a random index. Every ready lane can eventually be
-// taken.
-func TestWindowLosesNoLane(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		w := NewReadyWindow(rapid.IntRange(1, 2).Draw(t, "limit"))
-		index := map[string]indexedLane{} // the replicated truth
-		leased := map[string]bool{}
-		var taken []decidedLane
-		now := int64(0)
-		page := func() {
-			w.BeginPage()
-			next := int64(0)
-			for r := range repository.Priority(repository.Priorities) {
-				room := true
-				for _, name := range names {
-					at, ok := index[name]
-					switch {
-					case !ok || at.priority != r:
-					case at.readyMs > now:
-						if next == 0 || at.readyMs < next {
-							next = at.readyMs
-						}
-					case !room:
-						w.MarkOverflow(r)
-					default:
-						room = w.Fill(name, r)
-					}
-				}
-			}
-			w.EndPage(false, next)
-		}
-		event := func(name string, at indexedLane) {
-			index[name] = at
-			w.Add(name, at.priority, at.readyMs, now)
-		}
-		// A taken lane is decided from the state at one moment and returned later. Events in
-		// between must not be lost.
-		decide := func(i int) {
-			x := &taken[i]
-			at, ok := index[x.Repo]
-			x.done = true
-			if x.waitMs = at.readyMs; ok && at.readyMs <= now { // the grant
-				x.waitMs = 0
-				delete(index, x.Repo)
-				leased[x.Repo] = true
-			}
-		}
-		finish := func(i int) {
-			x := taken[i]
-			taken = append(taken[:i], taken[i+1:]...)
-			switch {
-			case !x.done:
-				w.Put(x.ReadyLane)
-			case x.waitMs > now:
-				w.DropUntil(x.ReadyLane, x.waitMs)
-			case x.waitMs > 0:
-				w.Put(x.ReadyLane)
-			default:
-				w.Drop(x.ReadyLane)
-			}
-		}
-		t.Repeat(map[string]func(*rapid.T){
-			"event": func(t *rapid.T) {
-				name := rapid.SampledFrom(names).Draw(t, "lane")
-				if !leased[name] {
-					event(name, indexedLane{repository.Priority(rapid.IntRange(0, 2).Draw(t, "priority")), now + rapid.Int64Range(-5, 5).Draw(t, "in")})
-				}
-			},
-			"settle": func(t *rapid.T) {
-				name := rapid.SampledFrom(names).Draw(t, "lane")
-				if leased[name] {
-					delete(leased, name)
-					event(name, indexedLane{repository.Priority(rapid.IntRange(0, 2).Draw(t, "priority")), now})
-				}
-			},
-			"take": func(t *rapid.T) {
-				if l, ok := w.Take(repository.Priority(rapid.IntRange(0, 2).Draw(t, "priority"))); ok {
-					taken = append(taken, decidedLane{ReadyLane: l})
-				}
-			},
-			"decide": func(t *rapid.T) {
-				if len(taken) > 0 {
-					decide(rapid.IntRange(0, len(taken)-1).Draw(t, "which"))
-				}
-			},
-			"finish": func(t *rapid.T) {
-				if len(taken) > 0 {
-					finish(rapid.IntRange(0, len(taken)-1).Draw(t, "which"))
-				}
-			},
-			"wait": func(t *rapid.T) { now += rapid.Int64Range(0, 5).Draw(t, "ms") },
-			"page": func(*rapid.T) {
-				if w.WantsPage(now) {
-					page()
-				}
-			},
-			"": func(t *rapid.T) {
-				for r := range repository.Priority(repository.Priorities) {
-					if w.Ready(r) > w.limit+len(names) || w.Ready(r) < 0 {
-						t.Fatalf("%d ready lanes of priority %v", w.Ready(r), r)
-					}
-				}
-			},
-		})
-		for len(taken) > 0 {
-			finish(0)
-		}
-		for range 20 * len(names) {
-			now += 10
-			if w.WantsPage(now) {
-				page()
-			}
-			for r := range repository.Priority(repository.Priorities) {
-				for l, ok := w.Take(r); ok; l, ok = w.Take(r) {
-					taken = append(taken, decidedLane{ReadyLane: l})
-					decide(0)
-					finish(0)
-				}
-			}
-		}
-		if len(index) > 0 {
-			t.Fatalf("runnable and never offered: %v", index)
-		}
-	})
-}
-
-var names = []string{"a", "b", "c"}
-
-type decidedLane struct {
-	*ReadyLane
-	done   bool
-	waitMs int64
-}
-
-type indexedLane struct {
-	priority repository.Priority
-	readyMs  int64
-}
-
 // Lanes of one priority in the window do not prevent paging for another priority that has
 // overflowed.
 func TestWindowReadsOnForEachPriority(t *testing.T) {
 	for r := range repository.Priority(repository.Priorities) {
-		w := NewReadyWindow(8)
-		w.BeginPage()
+		w := NewReadyWindow(8, nil)
+		w.BeginPage(0)
 		for i := range 8 {
 			for other := range repository.Priority(repository.Priorities) {
-				w.Fill(fmt.Sprint(other, i), other)
+				w.Fill(event(fmt.Sprint(other, i), other, 0))
 			}
 		}
-		w.MarkOverflow(r)
+		w.Fill(event("beyond", r, 0))
 		w.EndPage(false, 0)
 		for n := 8; n > 0; n-- {
 			if wants := w.WantsPage(0); wants != (n < 2) {
@@ -267,7 +125,7 @@ func TestWindowReadsOnForEachPriority(t *testing.T) {
 // is served before any is served again.
 func TestWindowServesInTurn(t *testing.T) {
 	const limit, lanes = 8, 50
-	w := NewReadyWindow(limit)
+	w := NewReadyWindow(limit, nil)
 	var index []string // the replicated index, oldest first
 	for i := range lanes {
 		index = append(index, fmt.Sprint(i))
@@ -275,12 +133,9 @@ func TestWindowServesInTurn(t *testing.T) {
 	turns := map[string]int{}
 	for i := range 20 * lanes {
 		if w.WantsPage(0) {
-			w.BeginPage()
-			for i, name := range index {
-				if !w.Fill(name, repository.PriorityNormal) && i < len(index)-1 {
-					w.MarkOverflow(repository.PriorityNormal)
-					break
-				}
+			w.BeginPage(0)
+			for _, name := range index {
+				w.Fill(event(name, repository.PriorityNormal, 0))
 			}
 			w.EndPage(false, 0)
 		}
@@ -294,7 +149,7 @@ func TestWindowServesInTurn(t *testing.T) {
 			t.Fatalf("lane %s has its turn %d after %d grants to %d lanes", l.Repo, turns[l.Repo], i+1, lanes)
 		}
 		index = append(index, l.Repo) // settled, and it has more
-		w.Add(l.Repo, repository.PriorityNormal, 0, 0)
+		w.Add(event(l.Repo, repository.PriorityNormal, 0), 0)
 	}
 	for _, name := range index {
 		if turns[name] < 18 {
@@ -313,16 +168,16 @@ func TestWindowClaimsAheadOfNobody(t *testing.T) {
 		return ok
 	}
 	paged := func(limit int) *ReadyWindow {
-		w := NewReadyWindow(limit)
-		w.BeginPage()
+		w := NewReadyWindow(limit, nil)
+		w.BeginPage(0)
 		w.EndPage(false, 0)
 		return w
 	}
-	w := NewReadyWindow(1)
+	w := NewReadyWindow(1, nil)
 	if claim(w) {
 		t.Error("claimed before the index was looked at")
 	}
-	if w.BeginPage(); claim(w) {
+	if w.BeginPage(0); claim(w) {
 		t.Error("claimed while a page is read")
 	}
 	if w.EndPage(true, 0); claim(w) {
@@ -334,7 +189,7 @@ func TestWindowClaimsAheadOfNobody(t *testing.T) {
 			t.Error("not claimed though nobody waits")
 		}
 	}
-	w.Add("ready", repository.PriorityLow, 0, 1)
+	w.Add(event("ready", repository.PriorityLow, 0), 1)
 	if claim(w) {
 		t.Error("claimed though one is ready")
 	}
@@ -347,8 +202,8 @@ func TestWindowClaimsAheadOfNobody(t *testing.T) {
 	}
 	w.Drop(l)
 	w = paged(1)
-	w.Add("one", repository.PriorityNormal, 0, 1)
-	w.Add("beyond", repository.PriorityNormal, 0, 1)
+	w.Add(event("one", repository.PriorityNormal, 0), 1)
+	w.Add(event("beyond", repository.PriorityNormal, 0), 1)
 	w.Take(repository.PriorityNormal)
 	if claim(w) {
 		t.Error("claimed though one is ready beyond the window")

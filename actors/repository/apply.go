@@ -121,6 +121,8 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyWithdraw(kind, body)
 	case cmdEraseID:
 		return m.applyEraseID(body)
+	case cmdExpedite:
+		return m.applyExpedite(body)
 	case cmdDeadLetters:
 		return m.applyDeadLetters(body)
 	}

@@ -55,6 +55,7 @@ type Results struct {
 	Superseded     []GroupCount
 	Held           []GroupID // groups for which a settlement has started a hold
 	Outputs        []OutputOutcome
+	Expedited      []ExpediteOutcome
 	Reclaimed      int64 // bytes that reclaim commands have freed
 
 	// TookNs is how long this node took to apply the entry, in nanoseconds. The caller of Apply
@@ -70,7 +71,7 @@ func (r *Results) Reset() {
 		Publish:   r.Publish[:0], Grants: r.Grants[:0], Settles: r.Settles[:0], Dead: r.Dead[:0],
 		Lanes: r.Lanes[:0], NewDeadLetters: r.NewDeadLetters[:0], items: r.items[:0],
 		Revoked: r.Revoked[:0], Withdrawn: r.Withdrawn[:0], withdrawnKeys: r.withdrawnKeys[:0], changedGroups: r.changedGroups[:0],
-		Superseded: r.Superseded[:0], Held: r.Held[:0], Outputs: r.Outputs[:0],
+		Superseded: r.Superseded[:0], Held: r.Held[:0], Outputs: r.Outputs[:0], Expedited: r.Expedited[:0],
 	}
 }
 

@@ -40,8 +40,8 @@ func TestResultsAgreeWithTheWrites(t *testing.T) {
 				case k[2] == record.TableReady && kind == OpSetNew:
 					name, _ := record.ReadyKeyRepo(k[7:])
 					x := LaneEvent{Group: GroupID(binary.BigEndian.Uint32(k[3:])), Repo: string(name), Priority: Priority(k[7])}
-					if at := int64(binary.BigEndian.Uint64(k[8:])); at > r.m.LogTime() {
-						x.ReadyMs = at
+					if x.IndexMs = int64(binary.BigEndian.Uint64(k[8:])); x.IndexMs > r.m.LogTime() {
+						x.ReadyMs = x.IndexMs
 					}
 					ready[x] = true
 				}

@@ -59,6 +59,9 @@ func (b *repoPublish) offerToFiltered(p *commandPacket) (takers int, err error) 
 			} else if err := m.takePublished(g, b.r, priority); err != nil {
 				return 0, err
 			}
+			if err := m.noteTenant(g, b.r, p); err != nil {
+				return 0, err
+			}
 		}
 	}
 	return takers, nil

@@ -91,5 +91,5 @@ func TestDormantGroupCostsNothingAndLosesNothing(t *testing.T) {
 	res := c.do(together(publishOf("a", packet("x")), publishOf("b", packet("x"))))
 	testkit.Equal(t, "events and records", answer(len(res.Lanes), c.records(record.TableLane, record.TableReady)), answer(0, []int{1, 0}))
 	c.do(backfillOf(1, 9))
-	testkit.Equal(t, "ready", c.runnable(1), []LaneEvent{{Group: 1, Repo: "a", Priority: PriorityNormal}, {Group: 1, Repo: "b", Priority: PriorityNormal}})
+	testkit.Equal(t, "ready", c.runnable(1), []LaneEvent{{Group: 1, Repo: "a", Priority: PriorityNormal, IndexMs: c.now}, {Group: 1, Repo: "b", Priority: PriorityNormal, IndexMs: c.now}})
 }

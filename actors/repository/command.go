@@ -63,6 +63,9 @@ const (
 	cmdEraseID     = 58
 	cmdCompareAges = 60 // like cmdCompare, but each value also carries its packet's age
 
+	// This command requires LevelTenants.
+	cmdExpedite = 64
+
 	commandHeader = 6
 )
 

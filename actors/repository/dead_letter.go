@@ -35,7 +35,13 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 		RedriveOf: x.RedriveOf, Ref: x.Ref, Failures: h.Failures, EarlierSeqs: x.EarlierSeqs,
 	}
 	if x.Info.DeliverAtMs > m.state.LogTimeMs && m.state.LevelCorrected() {
-		dead.DeliverAtMs = x.Info.DeliverAtMs
+		l, err := m.state.CachedLane(g, r)
+		if err != nil {
+			return err
+		}
+		if l.EndedWait.Seq != seq {
+			dead.DeliverAtMs = x.Info.DeliverAtMs
+		}
 	}
 	m.vbuf = dead.Append(m.vbuf[:0])
 	key := m.state.Keys.Dead(g.Cfg.ID, r.ID, seq)

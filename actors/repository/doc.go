@@ -43,6 +43,7 @@
 //	redrive, discard           dead_command.go  applyDeadLetters
 //	cancel, erase              withdraw.go      applyWithdraw
 //	erase of an id             erase_id.go      applyEraseID
+//	end a wait, promote        expedite.go      applyExpedite
 //	park or unblock lanes      order_policy.go  applyPark
 //	create or update a group   group.go         applySetGroup
 //	index a group's lanes      backfill.go      applyBackfill

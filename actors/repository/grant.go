@@ -179,7 +179,7 @@ func (m *Machine) selectUnexpired(g *state.Group, r *state.Repo, l *state.Lane, 
 // returns its sequence instead.
 func (m *Machine) pickAfter(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	m.picked = m.picked[:0]
-	if l.Redriven[priority] > 0 || l.IsSparse(priority) {
+	if l.Redriven[priority] > 0 || l.IsSparse(priority) || l.EndedWait.Seq != 0 {
 		return m.pickWithRedriven(g, r, l, priority, cursor, maxItems, maxBytes)
 	}
 	size := uint64(0)
@@ -214,8 +214,8 @@ func (m *Machine) pickAfter(g *state.Group, r *state.Repo, l *state.Lane, priori
 	}
 }
 
-// pickWithRedriven fills m.picked for a lane whose packets differ from the repository's, because some were redriven, removed or filtered
-// out. If the first packet has expired, it returns that packet's sequence instead.
+// pickWithRedriven fills m.picked for a lane whose packets differ from the repository's, because some were redriven, removed, filtered
+// out or made due early. If the first packet has expired, it returns that packet's sequence instead.
 func (m *Machine) pickWithRedriven(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cursor Seq, maxItems int, maxBytes uint64) (expired Seq, readyMs int64, err error) {
 	list, err := m.state.ListWaiting(g, r, l, priority, cursor, math.MaxUint64-1, maxItems)
 	if err != nil {

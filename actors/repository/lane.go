@@ -40,6 +40,9 @@ func (m *Machine) storeLane(g *state.Group, r *state.Repo, l *state.Lane) error 
 		}
 	}
 	l.Touched = false
+	if err := m.forgetExpedited(g, r, l); err != nil {
+		return err
+	}
 	if err := m.updateReadyIndex(g, r, l); err != nil {
 		return err
 	}

@@ -18,6 +18,9 @@ func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 		c.DebounceMs, c.DebounceMaxMs, c.StopSuperseded = x.oneOf(0, 0, second, hour), x.oneOf(0, minute), x.rng.IntN(3) == 0
 	}
 	c.RateLimit, c.RatePeriodMs, c.Budget, c.MaxInFlight = x.oneOf(0, 0, 0, 5), x.oneOf(0, minute), x.oneOf(0, 0, 0, 10), x.oneOf(0, 0, 0, 2)
+	if x.level >= LevelTenants {
+		c.FairBy = []string{"", "owner", "meta:v"}[x.rng.IntN(3)]
+	}
 }
 
 const mixedUnorderedIDs = 3
@@ -54,6 +57,10 @@ func (x *mixedRun) costlyCommand(g GroupID, repo string) func(*EntryBuilder) {
 		lender, _ := x.first().Lender(g, 0, x.now)
 		keep := []Amount{{}, KeepAll, KeepAll}[x.rng.IntN(3)]
 		return together(lendOf(Lend{Group: g, Loan: a.Loan, Used: a.Used, Want: Amount{9, 99, 9, 9}}), borrowOf(Borrow{g, lender.Loan, keep}))
+	}
+	if k >= 92 {
+		expedite := Expedite{Group: g, Repo: []byte(repo), Action: ExpediteAction(x.oneOf(1, 1, 2, 3))}
+		return func(e *EntryBuilder) { e.AddExpedite(&expedite) }
 	}
 	if k >= 22 || len(x.leases) == 0 {
 		return nil

@@ -203,6 +203,7 @@ func (m *referenceModel) checkRunnable(g GroupID) {
 			}
 			if m.isIndexed(g, l.Repo) {
 				got[l.Repo] = l.Priority
+				m.checkPromoted(l)
 			}
 		}
 		if ready != 0 {

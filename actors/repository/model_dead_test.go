@@ -184,7 +184,7 @@ func (m *referenceModel) expectDead(action DeadAction, f *DeadFilter, limit int)
 }
 
 func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq Seq) {
-	l, p := r.lanes[g], r.packets[seq-1]
+	l, p, readyAt := r.lanes[g], r.packets[seq-1], r.lanes[g].dead[seq].readyAt
 	if m.first().Config().FeatureLevel >= LevelFinished {
 		m.unblock(r, l, m.groups[g].cfg.OrderPolicy)
 	}
@@ -204,7 +204,7 @@ func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq 
 		l.heads[p.priority] = modelHead{}
 		m.renew(l, p)
 	default:
-		m.redrive(g, r, p)
+		m.redrive(g, r, p, readyAt)
 	}
 }
 
@@ -219,10 +219,10 @@ func (m *referenceModel) renew(l *modelLane, p *modelPacket) {
 	m.due = append(m.due, modelDue{p.retireAt, p})
 }
 
-func (m *referenceModel) redrive(g GroupID, r *modelRepo, p *modelPacket) {
+func (m *referenceModel) redrive(g GroupID, r *modelRepo, p *modelPacket, readyAt int64) {
 	x := &modelPacket{
 		repo: r.name, seq: Seq(len(r.packets) + 1), priority: p.priority, content: p.content, index: m.index(),
-		acceptAt: m.now, readyAt: max(m.now, p.readyAt), only: g, of: p.seq, retireAt: m.now + modelRetention, id: p.id, crc: p.crc,
+		acceptAt: m.now, readyAt: max(m.now, readyAt), only: g, of: p.seq, retireAt: m.now + modelRetention, id: p.id, crc: p.crc,
 		first: cmp.Or(p.first, p.seq),
 	}
 	r.packets = append(r.packets, x)

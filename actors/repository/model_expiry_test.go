@@ -99,7 +99,7 @@ func (m *referenceModel) ttlPassed(g GroupID, p *modelPacket) bool {
 	}
 	at := p.expireAt
 	if ttl := m.groups[g].cfg.TimeToLiveMs; at == 0 && p.only == 0 && ttl > 0 {
-		at = max(p.acceptAt, p.readyAt, m.groups[g].soughtAt) + int64(ttl)
+		at = max(p.acceptAt, m.repo(p.repo).lanes[g].delayedUntil(p), m.groups[g].soughtAt) + int64(ttl)
 	}
 	return at != 0 && at <= m.now
 }

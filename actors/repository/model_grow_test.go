@@ -57,7 +57,7 @@ func (m *referenceModel) expectGrowth(r *modelRepo, l *modelLane, c *Grant) (wan
 	size := int(c.MaxBytes)
 	for _, p := range r.next(l, l.priority)[len(l.held):] {
 		size -= len(p.content)
-		if len(items) == int(c.MaxPackets) || p.readyAt > m.now || m.ttlPassed(c.Group, p) || size < 0 && len(items) > 0 {
+		if len(items) == int(c.MaxPackets) || l.delayedUntil(p) > m.now || m.ttlPassed(c.Group, p) || size < 0 && len(items) > 0 {
 			break
 		}
 		items = append(items, p)

@@ -59,7 +59,9 @@ func (r *modelRepo) next(l *modelLane, priority Priority) (out []*modelPacket) {
 
 // end settles a packet in a lane, and drops it if no group waits for it.
 func (r *modelRepo) end(l *modelLane, p *modelPacket, how string) {
-	l.settled[p.seq] = how
+	if l.settled[p.seq] = how; l.due == p {
+		l.due = nil
+	}
 	if l.forgetValue(p.seq); l.longest[p.priority] == p.seq {
 		l.longest[p.priority] = 0
 	}
@@ -87,7 +89,7 @@ func (m *referenceModel) addDeadLetter(r *modelRepo, l *modelLane, p *modelPacke
 }
 
 func (m *referenceModel) recordDeadLetter(l *modelLane, p *modelPacket, reason Reason) {
-	x := modelDead{reason: reason, at: m.now}
+	x := modelDead{reason: reason, at: m.now, readyAt: l.delayedUntil(p)}
 	if h := l.heads[p.priority]; h.seq == p.seq {
 		x.attempts, x.failures, x.worker = h.attempts, min(h.failures, 10), h.worker
 	}

@@ -67,7 +67,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 			}
 			continue
 		}
-		at := next[0].readyAt
+		at := l.delayedUntil(next[0])
 		if at <= m.now && l.readyAt(next[0]) > m.now {
 			at = l.readyAt(next[0])
 			m.sel.seen["debounced"]++

@@ -57,7 +57,8 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 			testkit.Equal(t, "records left", m.records(record.TableGap, record.TableNewest, record.TableOutput, record.TableOutputPage, record.TableExpiry), make([]int, 5))
 		})
 	}
-	for _, event := range []string{"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next", "grown", "beyond the batch"} {
+	for _, event := range []string{"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next", "grown", "beyond the batch",
+		"back-off ended", "delay ended", "debounce ended", "promoted"} {
 		if seen[event] == 0 && seeds >= 12 && !t.Failed() {
 			t.Errorf("no seed had the event %q", event)
 		}
@@ -73,7 +74,7 @@ func newCostlyModel(t testing.TB, seed uint64) *referenceModel {
 		cfg.FeatureLevel = LevelPacked
 	}
 	if seed%4 != 0 {
-		cfg.FeatureLevel = []uint64{LevelFinished, LevelCombined}[seed%2]
+		cfg.FeatureLevel = []uint64{LevelCombined, LevelTenants, LevelTenants}[seed%4-1]
 	}
 	m.sel.seen = map[string]int{}
 	m.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
@@ -87,6 +88,9 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	}
 	c.RateLimit, c.Budget, c.MaxInFlight = uint64(m.anyOf(0, 0, 0, 3)), uint64(m.anyOf(0, 0, 0, 10)), uint64(m.anyOf(0, 0, 0, 2))
 	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
+	if m.first().Config().FeatureLevel >= LevelTenants {
+		c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
+	}
 }
 
 // anyCostlyCommand returns a random command that requires LevelCostly or higher. It returns false if the caller should pick another command.
@@ -99,6 +103,8 @@ func (m *referenceModel) anyCostlyCommand() (modelCommand, bool) {
 	}
 	switch k, l := m.rng.IntN(100), r.lanes[g]; {
 	case l == nil:
+	case k >= 50 && k < 62 && m.first().Config().FeatureLevel >= LevelTenants:
+		return m.expedite(r, g), true
 	case k < 4 && len(r.packets) > 0:
 		return m.cancelInGroup(r, g, r.packets[max(len(r.packets)-1-m.rng.IntN(10), 0)]), true
 	case m.grows && k >= 30 && k < 50:
@@ -150,12 +156,12 @@ func (l *modelLane) debouncedUntil(p *modelPacket) int64 {
 		until = min(until, since+int64(c.DebounceMaxMs))
 	}
 	if ttl := cmp.Or(max(p.expireAt-p.acceptAt, 0), int64(c.TimeToLiveMs)); l.combined && ttl > 0 && until >= p.acceptAt+ttl {
-		return p.acceptAt + ttl/2
+		until = p.acceptAt + ttl/2
 	}
-	return until
+	return l.limit(p, until)
 }
 
-func (l *modelLane) readyAt(p *modelPacket) int64 { return max(p.readyAt, l.debouncedUntil(p)) }
+func (l *modelLane) readyAt(p *modelPacket) int64 { return max(l.delayedUntil(p), l.debouncedUntil(p)) }
 
 func (l *modelLane) forgetValue(seq Seq) {
 	if v := l.values[seq]; v != nil && l.newest[v.value] == seq {

@@ -240,7 +240,7 @@ func (m *referenceModel) checkLaneAnswers(x *Machine, r *modelRepo, g GroupID) {
 	if p := m.nextOf(r, l); p != nil {
 		next = NextPacket{Seq: p.seq, AcceptedMs: p.acceptAt, DebounceMs: l.debouncedUntil(p), ReadyIndexMs: got.Next.ReadyIndexMs}
 		if p.readyAt > p.acceptAt {
-			next.DeliverAtMs = p.readyAt
+			next.DeliverAtMs = l.delayedUntil(p)
 		}
 		if h := l.heads[p.priority]; h.seq == p.seq {
 			next.Attempts, next.RetryMs, next.Failure = h.attempts, h.notBefore, got.Next.Failure

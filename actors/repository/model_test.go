@@ -64,6 +64,7 @@ type modelDead struct {
 	at       int64
 	attempts uint32
 	failures int // number of recorded failures
+	readyAt  int64
 	worker   Worker
 }
 
@@ -89,6 +90,7 @@ type modelLane struct {
 	charges  modelCharges
 	outputs  map[Seq]*modelOutput // by the packet's first sequence
 	modelNewest
+	modelExpedited
 }
 
 // modelEnded is an ended lease with its packets.

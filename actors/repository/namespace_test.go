@@ -226,7 +226,7 @@ func TestGroupsSeeOnlyTheirNamespace(t *testing.T) {
 	for id := range namespace.ID(3) {
 		g, repo := GroupID(id+1), id.Qualify("r")
 		testkit.Equal(t, "repositories backfilled", c.do(backfillOf(g, 9)).WorkDone, 1)
-		testkit.Equal(t, "ready", c.runnable(g), []LaneEvent{{Group: g, Repo: repo, Priority: PriorityNormal}})
+		testkit.Equal(t, "ready", c.runnable(g), []LaneEvent{{Group: g, Repo: repo, Priority: PriorityNormal, IndexMs: c.now}})
 		testkit.Equal(t, "slowest", testkit.Must(c.first().SlowestGroup([]byte(repo))), id.Qualify(fmt.Sprint("g", g)))
 		testkit.Equal(t, "another namespace's repository", c.grant(g, ((id+1)%3).Qualify("r"), 1).Code, Empty)
 	}

@@ -225,6 +225,11 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 			return PublishResult{}, err
 		}
 	}
+	for _, g := range m.publishGroups.withTenantMetadata {
+		if err := m.noteTenant(g, r, p); err != nil {
+			return PublishResult{}, err
+		}
+	}
 	taken := m.publishGroups.anyReceives
 	if b.audience != nil {
 		takers, err := b.offerToFiltered(p)
@@ -321,13 +326,14 @@ func (m *Machine) storeRuns(r *state.Repo) error {
 // publishGroups lists the groups without a filter that a publish command affects. There may be a
 // thousand, most of them dormant, and visiting all of them for each packet would cost more than the packet.
 type publishGroups struct {
-	ns               *state.Namespace // whose groups these are
-	active           []*state.Group   // groups whose lanes may become ready through new packets
-	lateStart        []*state.Group   // active groups that start at the end or at a time
-	withVariantMatch []*state.Group   // active groups whose variant matches packet metadata
-	partlyCounted    []*state.Group   // groups that do not count every new packet as waiting
-	newestOnly       []*state.Group   // groups with NewestBy, dormant or not
-	anyReceives      bool
+	ns                 *state.Namespace // whose groups these are
+	active             []*state.Group   // groups whose lanes may become ready through new packets
+	lateStart          []*state.Group   // active groups that start at the end or at a time
+	withVariantMatch   []*state.Group   // active groups whose variant matches packet metadata
+	partlyCounted      []*state.Group   // groups that do not count every new packet as waiting
+	newestOnly         []*state.Group   // groups with NewestBy, dormant or not
+	withTenantMetadata []*state.Group   // active groups whose tenants are named by packet metadata
+	anyReceives        bool
 }
 
 // selectPublishGroups fills m.publishGroups for a namespace in one publish command. Groups change only between
@@ -337,7 +343,7 @@ func (m *Machine) selectPublishGroups(ns *state.Namespace) {
 	if ns == a.ns || ns == nil {
 		return
 	}
-	*a = publishGroups{ns, a.active[:0], a.lateStart[:0], a.withVariantMatch[:0], a.partlyCounted[:0], a.newestOnly[:0], false}
+	*a = publishGroups{ns, a.active[:0], a.lateStart[:0], a.withVariantMatch[:0], a.partlyCounted[:0], a.newestOnly[:0], a.withTenantMetadata[:0], false}
 	for _, g := range ns.UnfilteredGroups() {
 		asks := g.Receives(m.index, m.state.LogTimeMs)
 		a.anyReceives = a.anyReceives || asks
@@ -356,6 +362,9 @@ func (m *Machine) selectPublishGroups(ns *state.Namespace) {
 		}
 		if g.Cfg.Variant.MatchName != "" {
 			a.withVariantMatch = append(a.withVariantMatch, g)
+		}
+		if g.Cfg.HasTenantMetadata() {
+			a.withTenantMetadata = append(a.withTenantMetadata, g)
 		}
 	}
 }

@@ -123,7 +123,7 @@ func TestDelayedLaneIsListedOnceAtEachTime(t *testing.T) {
 		}
 	}
 	c.publishOne("a", prioritized(PriorityLow))
-	testkit.Equal(t, "event", c.do(publishOf("a", delayedBy(PriorityHigh, 20))).Lanes, []LaneEvent{{Group: 1, Repo: "a", Priority: PriorityHigh, ReadyMs: start + 20}})
+	testkit.Equal(t, "event", c.do(publishOf("a", delayedBy(PriorityHigh, 20))).Lanes, []LaneEvent{{Group: 1, Repo: "a", Priority: PriorityHigh, ReadyMs: start + 20, IndexMs: start + 20}})
 	listed(map[int64]string{19: "[{1 a low 0 false}] 20", 20: "[{1 a high 0 false}] 0", 21: "[{1 a high 0 false}] 0"})
 	c.publishOne("a", prioritized(PriorityNormal, func(p *PublishPacket) { p.DeliverAfterMs, p.TTLMs = 10, 5 }))
 	listed(map[int64]string{9: "[{1 a low 0 false}] 10", 10: "[{1 a normal 0 false}] 20", 20: "[{1 a high 0 false}] 0"})

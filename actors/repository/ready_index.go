@@ -12,7 +12,6 @@ import (
 
 // updateReadyIndex updates the lane's records in the ready index. A record moves only when the lane
 // becomes ready at a priority or stops being ready, so a ready lane keeps its place in the queue.
-// The record's value is the time at which a higher priority's record takes over.
 func (m *Machine) updateReadyIndex(g *state.Group, r *state.Repo, l *state.Lane) error {
 	var want [Priorities]int64
 	if l.Token == 0 && len(g.MarksFor(r.ID)) == 0 {
@@ -34,15 +33,12 @@ func (m *Machine) updateReadyIndex(g *state.Group, r *state.Repo, l *state.Lane)
 		if old != 0 && !keeps {
 			m.eff.delete(m.state.Keys.Ready(g.Cfg.ID, k, old, r.ID))
 		}
-		if at != 0 && (!keeps || oldTakeover != newTakeover) {
-			m.vbuf = m.vbuf[:0]
-			if newTakeover != 0 {
-				m.vbuf = record.AppendU64(m.vbuf, uint64(newTakeover))
-			}
+		if at != 0 && (!keeps || oldTakeover != newTakeover || l.Relabelled) {
+			m.vbuf = record.AppendReadyValue(m.vbuf[:0], newTakeover, l.Tenant)
 			m.eff.setOrInsert(keeps, m.state.Keys.Ready(g.Cfg.ID, k, at, r.ID), m.vbuf)
 			g.ReadyFloors[k] = min(g.ReadyFloors[k], at)
 		}
-		if at != 0 && (!keeps || l.Granted) {
+		if at != 0 && (!keeps || l.Granted || l.Relabelled) {
 			m.emitLaneEvent(g, r, l, k, at)
 		}
 		if at >= m.state.LogTimeMs+LongDelayMs && r.Priorities[k].Delayed > 0 && r.Priorities[k].Count > r.Priorities[k].Delayed {
@@ -57,13 +53,37 @@ func (m *Machine) updateReadyIndex(g *state.Group, r *state.Repo, l *state.Lane)
 		l.Dirty = l.Dirty || old != at
 		l.ReadyIndexMs[k] = at
 	}
-	l.ReindexAtMs, l.Granted = 0, false
+	l.ReindexAtMs, l.Granted, l.Relabelled = 0, false, false
 	return nil
+}
+
+// relabelLane makes the entry rewrite the lane's records in the ready index, and notify the leader. The lane keeps its place.
+func (m *Machine) relabelLane(g *state.Group, r *state.Repo, l *state.Lane) {
+	l.Relabelled = true
+	m.touchLane(g, r, l)
+}
+
+// noteTenant records the tenant that an accepted packet's metadata names in the group's lane.
+func (m *Machine) noteTenant(g *state.Group, r *state.Repo, p *commandPacket) error {
+	if !g.Cfg.HasTenantMetadata() {
+		return nil
+	}
+	tenant := g.Cfg.NamedTenant(p.fields)
+	if len(tenant) == 0 {
+		return nil
+	}
+	l, err := m.state.LoadLane(g, r)
+	if err == nil && l.Tenant != string(tenant) {
+		l.Tenant, l.Dirty = string(tenant), true
+		m.relabelLane(g, r, l)
+	}
+	return err
 }
 
 // emitLaneEvent notifies the leader that a lane is ready now or at a later time.
 func (m *Machine) emitLaneEvent(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, at int64) {
-	event := LaneEvent{Group: g.Cfg.ID, Repo: r.ID, Priority: priority, Matched: l.MatchesVariant(g)}
+	event := LaneEvent{Group: g.Cfg.ID, Repo: r.ID, Priority: priority, IndexMs: at, Tenant: l.Tenant}
+	event.Matched, event.Promoted = l.MatchesVariant(g), g.Promoted.Index(r.ID) >= 0
 	if at > m.state.LogTimeMs {
 		event.ReadyMs = at
 	}

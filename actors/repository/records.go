@@ -31,6 +31,7 @@ type (
 	Variant         = record.Variant
 	Newest          = record.Newest
 	Quota           = record.Quota
+	Fairness        = record.Fairness
 	Resource        = record.Resource
 	Amount          = record.Amount
 	Loan            = record.Loan
@@ -79,10 +80,12 @@ const (
 	Weighted      = record.Weighted
 	Sticky        = record.Sticky
 
-	HundredPercent  = record.HundredPercent
-	MaxKindTTLs     = record.MaxKindTTLs
-	MaxPatterns     = record.MaxPatterns
-	MaxPatternBytes = record.MaxPatternBytes
+	HundredPercent   = record.HundredPercent
+	MaxTenantWeights = record.MaxTenantWeights
+	MaxTenantBytes   = record.MaxTenantBytes
+	MaxKindTTLs      = record.MaxKindTTLs
+	MaxPatterns      = record.MaxPatterns
+	MaxPatternBytes  = record.MaxPatternBytes
 
 	LevelCorrected     = record.LevelCorrected
 	LevelUncharged     = record.LevelUncharged
@@ -93,6 +96,7 @@ const (
 	LevelPacked        = record.LevelPacked
 	LevelCombined      = record.LevelCombined
 	LevelFinished      = record.LevelFinished
+	LevelTenants       = record.LevelTenants
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )

@@ -210,6 +210,6 @@ func TestLaneThatIsReadyAgainInTheEntryOfItsGrantHasAnEvent(t *testing.T) {
 			grantOf(1, "r", 1)(e)
 			add(e)
 		})
-		testkit.Equal(t, name, res.Lanes, []LaneEvent{{Group: 1, Repo: "r", Priority: PriorityNormal}})
+		testkit.Equal(t, name, res.Lanes, []LaneEvent{{Group: 1, Repo: "r", Priority: PriorityNormal, IndexMs: c.now}})
 	}
 }

@@ -90,7 +90,7 @@ func TestVariantIsStoredWithTheSettings(t *testing.T) {
 func TestFirstMatchIsAnnouncedOnce(t *testing.T) {
 	c := newCluster(t)
 	c.do(together(settings(nil, canary), backfillOf(1, 1)))
-	match, plain := tagged("tag", "canary"), LaneEvent{Group: 1, Repo: "a", Priority: PriorityNormal}
+	match, plain := tagged("tag", "canary"), LaneEvent{Group: 1, Repo: "a", Priority: PriorityNormal, IndexMs: c.now}
 	matched := plain
 	matched.Matched = true
 	for i, x := range []struct {

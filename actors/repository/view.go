@@ -45,6 +45,8 @@ type (
 	LaneInfo       = view.LaneInfo
 	HeadInfo       = view.HeadInfo
 	Lease          = view.Lease
+	Position       = view.Position
+	RunningLane    = view.RunningLane
 	NamedRepo      = view.NamedRepo
 	Spelling       = view.Spelling
 	NamespaceUsage = view.NamespaceUsage
@@ -121,6 +123,3 @@ func KeyRange(p PartitionID) (lower, upper []byte) { return view.KeyRange(p) }
 
 // StepBack returns seq-n, but does not go back across a restore, at which the sequences jump ahead.
 func StepBack(seq, n Seq) Seq { return view.StepBack(seq, n) }
-
-// ReadyCursorAt returns the cursor for ReadyLanes at which a priority's lanes start.
-func ReadyCursorAt(priority Priority) []byte { return view.ReadyCursorAt(priority) }

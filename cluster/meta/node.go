@@ -85,10 +85,12 @@ const (
 	FeatureCombined = 13
 	// FeatureFinished makes unordered packets cheaper (actors/repository, LevelFinished). No request requires this level.
 	FeatureFinished = 14
+	// FeatureTenants allows groups with tenants, `retry` and `promote` (actors/repository, LevelTenants).
+	FeatureTenants = 15
 )
 
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureFinished} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureTenants} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

@@ -52,6 +52,18 @@ func (q *Queue[T]) PushFront(v T) {
 	q.items[q.head] = v
 }
 
+// Insert adds v at index n, where 0 is the oldest.
+func (q *Queue[T]) Insert(n int, v T) {
+	if n == 0 {
+		q.PushFront(v)
+		return
+	}
+	q.Push(v)
+	items := q.Items()
+	copy(items[n+1:], items[n:])
+	items[n] = v
+}
+
 // Pop removes and returns the oldest item. It panics if the queue is empty.
 func (q *Queue[T]) Pop() (v T) {
 	v, q.items[q.head] = q.items[q.head], v

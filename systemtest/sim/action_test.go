@@ -65,6 +65,8 @@ const (
 	nextRefused
 	repoForgotten
 	repoFinished
+	waitEnded
+	lanePromoted
 	leaseGrown
 	grantedAhead
 	actionCount
@@ -124,6 +126,8 @@ var actionNames = [actionCount]string{
 	nextRefused:        "next packets of settlements without effect",
 	repoForgotten:      "unordered packets forgotten",
 	repoFinished:       "unordered packets finished",
+	waitEnded:          "waits ended by an operator",
+	lanePromoted:       "lanes promoted",
 	leaseGrown:         "additions to an open lease",
 	grantedAhead:       "grants ahead that found their lease ended, and started the next",
 }

@@ -26,7 +26,8 @@ type costlyState struct {
 	loans     []loanMessage
 	readers   []*outputReader
 	charges   map[repository.GroupID][]*chargeModel
-	aging     bool // true in the final phase, in which the clocks jump forward until all records have expired
+	dueEarly  map[packetKey]bool // the packets whose wait an operator may have ended
+	aging     bool               // true in the final phase, in which the clocks jump forward until all records have expired
 }
 
 type leaseID struct {
@@ -62,6 +63,7 @@ func (s settings) costly() settings {
 	}
 	s.Growing, s.Combined = r.IntN(2), oneOf(r, 0, 1, 1, 1)
 	s.Finished = s.Combined * oneOf(r, 0, 1, 1)
+	s.Tenants = s.Finished * oneOf(r, 0, 1, 1)
 	return s
 }
 
@@ -76,6 +78,9 @@ func (w *world) isCostly(id repository.GroupID) bool {
 // completeCostly gives a group random settings for superseding and limits. The limits are low, so that a run of a few seconds reaches them.
 func (w *world) completeCostly(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<48)
+	if w.hasTenants() {
+		c.FairBy = []string{"", "owner", "meta:branch"}[(w.settings.Seed/3+uint64(c.ID))%3]
+	}
 	if w.settings.Growing > 0 && (w.settings.Seed+uint64(c.ID))%3 > 0 {
 		return // skip the settings below, because they would prevent leases from growing
 	}

@@ -131,6 +131,9 @@ func (d *partitionLeader) syncCatalog() {
 		if w.settings.Combined > 0 && w.settings.Finished > 0 {
 			c.FeatureLevel = repository.LevelFinished
 		}
+		if w.hasTenants() {
+			c.FeatureLevel = repository.LevelTenants
+		}
 		submit(func(b *repository.EntryBuilder) { b.AddConfigure(&c) }, (*entryCheck).raiseLevel)
 	}
 	for _, c := range w.catalog.namespaces {

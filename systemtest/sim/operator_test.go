@@ -31,6 +31,8 @@ func (d *partitionLeader) manage(n uint64) bool {
 		c.changeSchedules(d.g.id, d.g.w.logNow(d.g), r)
 	case !d.levelManaged():
 		return false
+	case d.g.w.hasTenants() && r.IntN(3) == 0:
+		return d.expedite(r)
 	case k < 27:
 		return d.makeDormant(r)
 	case k < 47:

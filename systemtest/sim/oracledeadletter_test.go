@@ -44,7 +44,7 @@ func (t *groupModel) checkPolicyAllowsGrant(w *world, g repository.GroupID, repo
 func (t *groupModel) checkDelays(w *world, repo string, seqs []repository.Seq) {
 	r := t.repos[repo]
 	for _, seq := range seqs {
-		if p := r.bySeq[seq]; !r.redriven[seq] && t.timeMs < r.atMs[seq]+int64(p.delay) {
+		if p := r.bySeq[seq]; !r.redriven[seq] && !w.dueEarly[packetKey{repo, seq}] && t.timeMs < r.atMs[seq]+int64(p.delay) {
 			w.violate("%s: delivered after %d ms", p, t.timeMs-r.atMs[seq])
 		}
 	}

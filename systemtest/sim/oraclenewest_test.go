@@ -227,7 +227,7 @@ func (e *entryCheck) checkNewest(k laneKey, x *repository.GrantedPacket) {
 	ttlMs := cmp.Or(p.ttl, c.TimeToLiveMs)
 	expiresFirst := e.w.settings.Combined > 0 && ttlMs > 0 && ttlMs <= c.DebounceMs
 	quiet := e.timeMs >= r.atMs[x.Seq]+int64(c.DebounceMs)
-	if !quiet && !expiresFirst && (c.DebounceMaxMs == 0 || e.timeMs < r.atMs[oldest]+int64(c.DebounceMaxMs)) {
+	if !quiet && !expiresFirst && !e.w.dueEarly[packetKey{k.repo, x.Seq}] && (c.DebounceMaxMs == 0 || e.timeMs < r.atMs[oldest]+int64(c.DebounceMaxMs)) {
 		e.w.violate("%s is granted to group %d after %d ms, its debounce is %d ms", p, k.group, e.timeMs-r.atMs[x.Seq], c.DebounceMs)
 	}
 	count, label, want := uint64(0), "", ""

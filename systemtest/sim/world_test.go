@@ -53,6 +53,7 @@ type settings struct {
 	Growing           int // if 1, a costly run uses level 12, at which leases grow
 	Combined          int // if 1, a costly run uses level 13
 	Finished          int // if 1, a run with Combined uses level 14
+	Tenants           int // if 1, a run with Finished uses level 15
 	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
 	Zones, NearMs, FarMs int
 }
@@ -164,7 +165,7 @@ func newWorld(s settings) *world {
 		w.catalog = newCatalog(w)
 	}
 	if s.Costly > 0 {
-		w.costlyState = costlyState{plans: map[leaseID]*workPlan{}, unordered: map[string]*sentPacket{}, charges: map[repository.GroupID][]*chargeModel{}}
+		w.costlyState = costlyState{plans: map[leaseID]*workPlan{}, dueEarly: map[packetKey]bool{}, unordered: map[string]*sentPacket{}, charges: map[repository.GroupID][]*chargeModel{}}
 	}
 	w.oracle = newOracle(w)
 	for i := 1; i < n; i++ {

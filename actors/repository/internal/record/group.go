@@ -22,6 +22,7 @@ type Group struct {
 	Removal    Removal
 	Walk       *Walk    // nil: the group never had a mark
 	Account    *Account // nil: the group never had a limit or a hold
+	Promoted   Promotions
 }
 
 // groupVersionWithWalk is the version of a group's record that starts with its marks.
@@ -30,8 +31,14 @@ const groupVersionWithWalk = 2
 // groupAccountTag marks an encoded Account in a group's record. The account is stored before the record's version.
 const groupAccountTag = 3
 
+// groupPromotedTag marks a group's promotions, which are stored before its account.
+const groupPromotedTag = 4
+
 // Append appends the encoding to b.
 func (g *Group) Append(b []byte) []byte {
+	if len(g.Promoted) > 0 {
+		b = g.Promoted.append(append(b, groupPromotedTag))
+	}
 	if g.Account != nil {
 		b = g.Account.append(append(b, groupAccountTag))
 	}
@@ -60,6 +67,9 @@ func (g *Group) Append(b []byte) []byte {
 // Decode reads what Append wrote.
 func (g *Group) Decode(b []byte) error {
 	d := decode.New(b)
+	if d.Tag(groupPromotedTag) {
+		g.Promoted = readPromotions(&d)
+	}
 	if d.Tag(groupAccountTag) {
 		g.Account = readAccount(&d)
 	}

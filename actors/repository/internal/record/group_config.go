@@ -34,6 +34,7 @@ type GroupConfig struct {
 	Dispatch
 	Newest
 	Quota
+	Fairness
 }
 
 // DefaultGroupConfig returns the documented default settings of a group.
@@ -54,7 +55,7 @@ func (c *GroupConfig) Append(b []byte) []byte {
 	}
 	b = append(b, byte(c.Start), byte(c.OrderPolicy))
 	b = c.appendFilterAndPause(c.appendStart(c.appendDispatch(c.appendTTLs(b))))
-	return c.appendVariant(c.appendQuota(c.appendNewest(b)))
+	return c.appendVariant(c.appendFairness(c.appendQuota(c.appendNewest(b))))
 }
 
 // Decode reads what Append wrote.
@@ -71,6 +72,7 @@ func (c *GroupConfig) Decode(b []byte) error {
 	c.decodeFilterAndPause(&d)
 	c.decodeNewest(&d)
 	c.decodeQuota(&d)
+	c.decodeFairness(&d)
 	if err := cmp.Or(c.decodeVariant(&d), d.Err()); err != nil {
 		return fmt.Errorf("decode group settings: %w", err)
 	}

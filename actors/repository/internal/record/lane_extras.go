@@ -10,6 +10,8 @@ type LaneExtras struct {
 	OutputThrough Seq                // an upper bound on the original sequences of the packets that have live output
 	Charge        *Charge            // the open lease's charge to the group's limits, or nil
 	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from LevelCombined on
+	Tenant        string             // the tenant that the last packet with the group's FairBy metadata named; requires LevelTenants
+	EndedWait     EndedWait          // requires LevelTenants
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -18,8 +20,8 @@ type Wait struct {
 	SinceMs int64
 }
 
-// longestWaitSection tags LongestWait in a lane's extras. The number is stored on disk, so it must not change.
-const longestWaitSection = 0x40
+// These numbers tag the optional fields of a lane's extras. They are stored on disk, so they must not change.
+const longestWaitSection, tenantSection, endedWaitSection = 0x40, 0x41, 0x42
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -28,6 +30,12 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 		for _, w := range x.LongestWait {
 			b = AppendUvarints(b, uint64(w.Seq), uint64(w.SinceMs))
 		}
+	}
+	if x.Tenant != "" {
+		b = AppendBytes(append(b, tenantSection), x.Tenant)
+	}
+	if w := x.EndedWait; w.Seq != 0 {
+		b = AppendUvarints(append(b, endedWaitSection, byte(w.Priority)), uint64(w.Seq), uint64(w.AtMs))
 	}
 	if c := x.Charge; c != nil {
 		return AppendUvarints(append(b, 1), uint64(c.AtMs), c.Packets, c.Cost, c.HoldEpoch)
@@ -44,6 +52,14 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	if d.Tag(longestWaitSection) {
 		for priority := range x.LongestWait {
 			x.LongestWait[priority] = Wait{Seq(d.Uvarint()), int64(d.Uvarint())}
+		}
+	}
+	if d.Tag(tenantSection) {
+		x.Tenant = string(d.Bytes())
+	}
+	if d.Tag(endedWaitSection) {
+		if x.EndedWait = (EndedWait{Priority(d.Byte()), Seq(d.Uvarint()), int64(d.Uvarint())}); x.EndedWait.Priority >= Priorities || x.EndedWait.Seq == 0 {
+			d.Fail()
 		}
 	}
 	if d.Byte() != 0 {

@@ -165,6 +165,23 @@ func SplitPrioritySeq(k []byte) (repo []byte, priority Priority, seq Seq, ok boo
 // LastSeqOf returns the sequence with which a key ends.
 func LastSeqOf(k []byte) Seq { return Seq(binary.BigEndian.Uint64(k[len(k)-8:])) }
 
+// AppendReadyValue encodes the value of a record in the ready index. takeoverMs is the time at which the lane's record of
+// a higher priority takes over, or 0. tenant is the lane's LaneExtras.Tenant.
+func AppendReadyValue(b []byte, takeoverMs int64, tenant string) []byte {
+	if takeoverMs == 0 && tenant == "" {
+		return b
+	}
+	return append(AppendU64(b, uint64(takeoverMs)), tenant...)
+}
+
+// SplitReadyValue decodes what AppendReadyValue wrote.
+func SplitReadyValue(v []byte) (takeoverMs int64, tenant []byte) {
+	if len(v) < 8 {
+		return 0, nil
+	}
+	return int64(binary.BigEndian.Uint64(v)), v[8:]
+}
+
 // ReadyKeyRepo extracts the repository from a key of the ready index. Pass only the part of the key that follows the group.
 func ReadyKeyRepo(id []byte) ([]byte, bool) {
 	if len(id) < 9 {

@@ -19,3 +19,5 @@ func (st *Partition) LevelCostly() bool { return st.Cfg.FeatureLevel >= record.L
 func (st *Partition) LevelCombined() bool { return st.Cfg.FeatureLevel >= record.LevelCombined }
 
 func (st *Partition) LevelFinished() bool { return st.Cfg.FeatureLevel >= record.LevelFinished }
+
+func (st *Partition) LevelTenants() bool { return st.Cfg.FeatureLevel >= record.LevelTenants }

@@ -50,9 +50,10 @@ func (g *Group) IsDormant() bool {
 
 // CanBeDormant reports whether Apply may skip updating the group's lanes while the group has no workers. It is false if the group skips
 // old packets, has a filter or routes by metadata, because these features need lane records. It is also false if the group has a time
-// to live, because expired packets are found through the index of ready lanes.
+// to live, because expired packets are found through the index of ready lanes. With tenants, a flood would hide the lanes that
+// the backfill reaches later.
 func (g *Group) CanBeDormant() bool {
-	return g.Cfg.Start == record.StartEarliest && !g.IsFiltered() && g.Cfg.Variant.MatchName == "" && g.Cfg.TimeToLiveMs == 0
+	return g.Cfg.Start == record.StartEarliest && !g.IsFiltered() && g.Cfg.Variant.MatchName == "" && g.Cfg.FairBy == "" && g.Cfg.TimeToLiveMs == 0
 }
 
 // IsIndexed reports whether the group's ready index already covers the repository. If not, the
@@ -62,7 +63,7 @@ func (g *Group) IsIndexed(repo string) bool {
 }
 
 func (g *Group) NeedsBackfill() bool {
-	return g.Backfill != nil && (len(g.Backfill) > 0 || g.Cfg.TimeToLiveMs != 0 || g.Cfg.Start == record.StartTime)
+	return g.Backfill != nil && (len(g.Backfill) > 0 || g.Cfg.TimeToLiveMs != 0 || g.Cfg.Start == record.StartTime || g.Cfg.FairBy != "")
 }
 
 // HasCounted reports whether the group's waiting count includes a packet yet. A group that starts at a past time counts the older packets

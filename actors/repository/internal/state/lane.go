@@ -13,6 +13,7 @@ type Lane struct {
 	ReindexAtMs int64        // if not 0, the next updateReadyIndex moves the ready lane to this time
 	StoredToken record.Token // the token in the lease table
 	Granted     bool         // a grant was applied to the lane, so the leader no longer lists the lane as ready
+	Relabelled  bool         // its tenant or promotion has changed, so the ready index and the leader must learn that
 	Unstored    bool         // it has no record, so its cursors are computed from the group's start
 	ByKind      bool         // its group filters by kind, so only taken packets wait
 	Dirty       bool

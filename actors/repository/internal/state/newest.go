@@ -136,9 +136,9 @@ func (st *Partition) DebouncedUntil(g *Group, r *Repo, l *Lane, priority record.
 	}
 	untilMs := g.Cfg.DebouncedUntil(acceptedMs, v)
 	if ttlMs := int64(cmp.Or(v.TTLMs, g.Cfg.TimeToLiveMs)); ttlMs > 0 && untilMs >= acceptedMs+ttlMs && st.LevelCombined() {
-		return acceptedMs + ttlMs/2, nil // otherwise the packet would expire without a delivery
+		untilMs = acceptedMs + ttlMs/2 // otherwise the packet would expire without a delivery
 	}
-	return untilMs, nil
+	return l.EndedWait.Limit(seq, untilMs), nil
 }
 
 func Granted(x *record.Packet) GrantedPacket {

@@ -39,13 +39,19 @@ func (st *Partition) LoadRedriven(g *Group, r *Repo, priority record.Priority, s
 func (st *Partition) NextWaiting(g *Group, r *Repo, l *Lane, priority record.Priority, after record.Seq) (record.Packet, error) {
 	h, err := st.PublishedAfter(g, r, l, priority, after)
 	if err != nil || l.Redriven[priority] == 0 {
-		return h, err
+		return l.withEndedWait(h), err
 	}
 	list, err := st.ListRedriven(g, r, priority, after, 1)
 	if err != nil || len(list) == 0 || h.Info.Seq != 0 && h.Info.Seq < list[0].Seq {
-		return h, err
+		return l.withEndedWait(h), err
 	}
-	return list[0].Packet(), nil
+	return l.withEndedWait(list[0].Packet()), nil
+}
+
+// withEndedWait returns the packet with the delivery time that applies in this lane.
+func (l *Lane) withEndedWait(p record.Packet) record.Packet {
+	p.Info.DeliverAtMs = l.EndedWait.Limit(p.Info.Seq, p.Info.DeliverAtMs)
+	return p
 }
 
 // ListWaiting returns the waiting packets of one lane and priority in (after, upTo], up to the given limit. The list
@@ -59,12 +65,12 @@ func (st *Partition) ListWaiting(g *Group, r *Repo, l *Lane, priority record.Pri
 	}
 	add := func(x record.Packet) bool {
 		for len(redriven) > 0 && redriven[0].Seq < x.Info.Seq && len(list) < limit {
-			list, redriven = append(list, redriven[0].Packet()), redriven[1:]
+			list, redriven = append(list, l.withEndedWait(redriven[0].Packet())), redriven[1:]
 		}
 		if x.Info.Seq > upTo || len(list) == limit {
 			return false
 		}
-		list = append(list, x)
+		list = append(list, l.withEndedWait(x))
 		return true
 	}
 	if l.IsSparse(priority) {

@@ -18,6 +18,8 @@ type LaneDetail struct {
 	LeasedMs int64
 	// PartlySettled is true if part of the lease is settled.
 	PartlySettled bool
+	// Promoted is true while the lane goes before all others.
+	Promoted bool
 	// DeadLetter is the dead letter that blocks the lane, or else the lane's first one. Its Seq is 0 if
 	// there is none.
 	DeadLetter state.DeadLetter
@@ -54,7 +56,7 @@ func (m *View) LaneDetail(id record.GroupID, repo []byte, now int64) (x LaneDeta
 	if l.Token != 0 {
 		x.Holder, x.LeasedMs, x.PartlySettled = l.Leaseholder(), l.LeasedMs, l.Heads[l.LeasePriority].Seq != x.Next.Seq
 	}
-	x.Count = m.beginCount(g, r, l)
+	x.Count, x.Promoted = m.beginCount(g, r, l), g.Promoted.Index(r.ID) >= 0
 	if x.Blocked != 0 {
 		x.DeadLetter, _, err = m.DeadLetter(id, repo, l.BlockedSeq)
 	} else if g.Dead > 0 {

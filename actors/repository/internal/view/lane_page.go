@@ -84,6 +84,7 @@ func (m *View) describeWaiting(g *state.Group, r *state.Repo, l *state.Lane, x *
 		}
 		x.setStored(new(redriven.Packet()), priority)
 	}
+	x.DeliverAtMs = l.EndedWait.Limit(seq, x.DeliverAtMs)
 	head := l.Heads[priority].ForPacket(seq)
 	x.Attempts, x.Failures, x.RetryMs = head.Attempts, head.Failures, head.NotBeforeMs
 	x.Leased = l.Token != 0 && l.LeasePriority == priority && seq <= l.LeaseLast

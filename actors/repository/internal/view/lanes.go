@@ -3,7 +3,6 @@ package view
 import (
 	"bytes"
 	"encoding/binary"
-	"math"
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
@@ -118,76 +117,6 @@ func (m *View) LeaseEndedDead(id record.GroupID, repo []byte, token record.Token
 	}), err
 }
 
-// ReadyLanes appends one page of a group's ready lanes to dst, ordered by priority and then by ready
-// time. after is the cursor from the previous page, or nil; next is nil after the last page. Lanes
-// that become ready after now are omitted, and nextReady is the earliest such log time.
-func (m *View) ReadyLanes(gid record.GroupID, after []byte, now int64, limit int, dst []LaneEvent) (lanes []LaneEvent, next []byte, nextReady int64, err error) {
-	prefix := m.state.Keys.GroupPrefix(record.TableReady, gid)
-	g := m.state.Group(gid)
-	if g == nil {
-		g = &state.Group{}
-	}
-	priority := record.Priority(0)
-	if len(after) > 0 {
-		priority = record.Priority(after[0])
-	}
-	lanes = dst
-	for ; priority < record.Priorities; priority++ {
-		lower := record.AppendU64(append(bytes.Clone(prefix), byte(priority)), uint64(g.ReadyFloors[priority]))
-		upper := append(bytes.Clone(prefix), byte(priority)+1)
-		first := len(after) <= 1 || record.Priority(after[0]) != priority // the scan starts at the priority's beginning
-		if !first {
-			lower = append(append(bytes.Clone(prefix), after...), 0)
-		}
-		full, least := false, int64(math.MaxInt64)
-		var failed error
-		err := m.state.Reader.Scan(lower, upper, func(k, v []byte) bool {
-			id := k[len(prefix):]
-			name, ok := record.ReadyKeyRepo(id)
-			if !ok {
-				failed = state.Corrupt(k, "ready index")
-				return false
-			}
-			at := int64(binary.BigEndian.Uint64(id[1:]))
-			least = min(least, at)
-			if at > now {
-				if nextReady == 0 || at < nextReady {
-					nextReady = at
-				}
-				return false // the priority's other lanes are later still
-			}
-			if len(lanes)-len(dst) == limit {
-				full = true
-				return false
-			}
-			if len(v) != 8 || int64(binary.BigEndian.Uint64(v)) > now { // otherwise it is listed at a higher priority
-				lanes = append(lanes, LaneEvent{Group: gid, Repo: string(name), Priority: priority})
-			}
-			next = append(next[:0], id...)
-			return true
-		})
-		if failed != nil {
-			err = failed
-		}
-		if first && err == nil {
-			g.ReadyFloors[priority] = least
-		}
-		if err != nil || full {
-			return lanes, next, nextReady, err
-		}
-	}
-	return lanes, nil, nextReady, nil
-}
-
-// ReadyCursorAt returns the cursor for ReadyLanes at which a priority's lanes start.
-func ReadyCursorAt(priority record.Priority) []byte { return []byte{byte(priority)} }
-
-// Backfilling reports whether the group's ready index is still incomplete.
-func (m *View) Backfilling(id record.GroupID) bool {
-	g := m.state.Group(id)
-	return g != nil && g.Backfill != nil
-}
-
 // Leases visits the open leases. visit must not call m.
 func (m *View) Leases(visit func(Lease) bool) error {
 	prefix := bytes.Clone(m.state.Keys.Table(record.TableLease))
@@ -202,6 +131,49 @@ func (m *View) Leases(visit func(Lease) bool) error {
 		}
 		return visit(Lease{record.GroupID(binary.BigEndian.Uint32(k[3:])), string(name), l.Token, l.LeaseMs, l.Session}), nil
 	})
+}
+
+// RunningLane describes a lane with an open lease.
+type RunningLane struct {
+	Repo    string
+	Seq     record.Seq // the first unsettled packet
+	Worker  record.Worker
+	SinceMs int64  // 0: unknown
+	Tenant  string // as in LaneEvent
+}
+
+// RunningLanes describes at most limit of a group's leased lanes, and counts them all.
+func (m *View) RunningLanes(id record.GroupID, limit int) (list []RunningLane, count int, err error) {
+	g := m.state.Group(id)
+	if g == nil {
+		return nil, 0, nil
+	}
+	prefix := bytes.Clone(m.state.Keys.GroupPrefix(record.TableLease, id))
+	err = state.ScanChecked(m.state.Reader.Scan, prefix, storage.PrefixEnd(prefix), func(k, _ []byte) (bool, error) {
+		name, _, ok := record.SplitRepo(k[len(prefix):])
+		if !ok {
+			return false, state.Corrupt(k, "lease key")
+		}
+		if count++; count <= limit {
+			list = append(list, RunningLane{Repo: string(name)})
+		}
+		return true, nil
+	})
+	defer m.state.Repos.Trim()
+	for i := 0; i < len(list) && err == nil; i++ {
+		err = m.describeRunning(g, &list[i])
+	}
+	return list, count, err
+}
+
+func (m *View) describeRunning(g *state.Group, x *RunningLane) error {
+	r, l, err := m.state.LoadRepoLane(g, []byte(x.Repo))
+	if err != nil {
+		return err
+	}
+	head, err := m.state.NextWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority])
+	x.Seq, x.Worker, x.SinceMs, x.Tenant = head.Info.Seq, l.Leaseholder(), l.LeasedMs, l.Tenant
+	return err
 }
 
 // OpenGrant fills res with the unsettled packets of a lane's open lease, for a worker that
@@ -259,13 +231,4 @@ type GrantResult struct {
 	More            bool  // the granted priority may have more packets
 	OtherPriorities bool  // the lane has packets of other priorities
 	Suspect         bool  // all earlier attempts at the first packet ended by lease expiry
-}
-
-// LaneEvent notifies the leader that a lane is ready, or will be at ReadyMs.
-type LaneEvent struct {
-	Group    record.GroupID
-	Repo     string
-	Priority record.Priority
-	ReadyMs  int64 // 0: at once
-	Matched  bool  // one of its packets matched the group's variant; ReadyLanes does not set this
 }

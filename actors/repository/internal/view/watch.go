@@ -45,7 +45,7 @@ func (m *View) LanesToWatch(id record.GroupID, now int64, limit, front int) (nam
 			continue
 		}
 		var ready []LaneEvent
-		ready, _, _, err = m.ReadyLanes(id, ReadyCursorAt(priority), now+state.LongDelayMs, front, nil)
+		ready, _, _, err = m.ReadyLanes(id, readyCursorAt(priority), now+state.LongDelayMs, front, nil)
 		for _, l := range ready {
 			names = append(names, l.Repo)
 		}

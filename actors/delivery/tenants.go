@@ -1,0 +1,113 @@
+package delivery
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+)
+
+// tenantTurns is the clock from which all windows of a group draw their tenants' turns. Its lock is taken last: a
+// caller may hold a leader's lock.
+type tenantTurns struct {
+	mu    sync.Mutex
+	clock lease.TenantClock
+}
+
+func (t *tenantTurns) setWeights(f repository.Fairness) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clock.Fairness = f
+}
+
+// Draw implements lease.Turns.
+func (t *tenantTurns) Draw(tenant string, priority repository.Priority) float64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.clock.Draw(tenant, priority)
+}
+
+// Refund implements lease.Turns.
+func (t *tenantTurns) Refund(tenant string, priority repository.Priority) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clock.Refund(tenant, priority)
+}
+
+// Weight implements lease.Turns.
+func (t *tenantTurns) Weight(tenant string) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.clock.Weight(tenant)
+}
+
+// chargeTenant counts a granted lease against its tenant's share: by its cost if the group has a budget, and otherwise by its packets.
+func (op *grantOp) chargeTenant() {
+	if op.grows != nil || op.w.fairness.FairBy == "" || op.lane.Tenant == "" {
+		return
+	}
+	t := &op.w.g.tenants
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clock.Charge(op.lane, max(uint64(op.cmd.Cost), uint64(len(op.res.Packets))))
+}
+
+// pickInTurn moves up to n lanes of a priority into cb.picked. It takes each from the partition that has the earliest turn.
+func (g *consumerGroup) pickInTurn(cb *commandBatch, priority repository.Priority, n int) {
+	from := len(cb.picked)
+	for range n {
+		p, _ := g.earliestTurn(priority)
+		if p < 0 {
+			break
+		}
+		g.service.leaders[p].takeLanes(g, priority, 1, cb)
+	}
+	// The grants of one partition are prepared together. Only the last few picks can lack credit, so their order hardly matters.
+	slices.SortStableFunc(cb.picked[from:], func(a, b pickedLane) int { return cmp.Compare(a.leader.index, b.leader.index) })
+}
+
+// pickPromoted moves a promoted lane into cb.picked, and reports whether there was one.
+func (g *consumerGroup) pickPromoted(cb *commandBatch) bool {
+	if g.promotedWindows.Load() == 0 {
+		return false
+	}
+	if p, turn := g.earliestTurn(repository.PriorityHigh); turn < 0 {
+		g.service.leaders[p].takeLanes(g, repository.PriorityHigh, 1, cb)
+	}
+	return len(cb.picked) > 0
+}
+
+// earliestTurn returns the partition whose first lane of a priority has the lowest turn, or -1 if no lane is ready.
+func (g *consumerGroup) earliestTurn(priority repository.Priority) (partition int, turn float64) {
+	partition, turn = -1, math.Inf(1)
+	for p := range g.windows {
+		if w := g.windows[p].Load(); w != nil && w.ready[priority].Load() > 0 {
+			if x := math.Float64frombits(w.firstTurns[priority].Load()); x < turn {
+				partition, turn = p, x
+			}
+		}
+	}
+	return partition, turn
+}
+
+// publishTurns lets the sessions read the window's first turns without a lock. The caller holds the leader's lock.
+func (w *readyWindow) publishTurns() {
+	for r := range repository.Priority(repository.Priorities) {
+		if r == repository.PriorityHigh || w.fairness.FairBy != "" {
+			w.firstTurns[r].Store(math.Float64bits(w.FirstTurn(r)))
+		}
+	}
+	w.setPromoted(w.FirstTurn(repository.PriorityHigh) < 0)
+}
+
+func (w *readyWindow) setPromoted(promoted bool) {
+	if promoted && !w.hasPromoted {
+		w.g.promotedWindows.Add(1)
+	} else if !promoted && w.hasPromoted {
+		w.g.promotedWindows.Add(-1)
+	}
+	w.hasPromoted = promoted
+}

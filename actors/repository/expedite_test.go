@@ -1,0 +1,119 @@
+package repository
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+// tenantRecords returns the golden records of LevelTenants.
+func tenantRecords() []goldenRecord {
+	g := record.Group{Cfg: DefaultGroupConfig("g"), Promoted: record.Promotions{{Repo: "acme/api", Through: 7}}}
+	g.Cfg.FairBy = "meta:customer"
+	g.Cfg.SetWeight("acme", 3)
+	l := record.Lane{LaneExtras: record.LaneExtras{Tenant: "acme", EndedWait: record.EndedWait{Priority: PriorityLow, Seq: 7, AtMs: 1_700_000_000_123}}}
+	return []goldenRecord{
+		{"value/group-with-tenants", g.Append(nil)},
+		{"value/lane-with-tenant", l.Append(nil)},
+		{"value/ready-with-tenant", record.AppendReadyValue(nil, 0, "acme")},
+	}
+}
+
+func (c *testCluster) expedite(x Expedite) ExpediteEffect {
+	c.t.Helper()
+	return c.do(func(e *EntryBuilder) { e.AddExpedite(&x) }).Expedited[0].Effect
+}
+
+func delayedPacket() *PublishPacket {
+	p := packet("later")
+	p.DeliverAfterMs = hour
+	return p
+}
+
+func TestEndedDelayAppliesToOnePacketInOneGroup(t *testing.T) {
+	c := newClusterAt(t, LevelTenants, nil, nil)
+	c.do(publishOf("a", delayedPacket(), delayedPacket()))
+	x := Expedite{Group: 1, Repo: []byte("a"), Action: EndBackoff}
+	testkit.Equal(t, "only back-offs", c.expedite(x), Unchanged)
+	x.Action, x.Seq = EndWait, 2
+	testkit.Equal(t, "a packet that is not the next", c.expedite(x), Unchanged)
+	x.Seq, x.Before = 0, 1
+	testkit.Equal(t, "a packet that is newer than the request", c.expedite(x), Unchanged)
+	x.Before = c.index()
+	testkit.Equal(t, "twice", answer(c.expedite(x), c.expedite(x)), answer(DelayEnded, Unchanged))
+	c.replicas[0].restart()
+	testkit.Equal(t, "delivered", [][]Seq{c.take(1, "a"), c.take(2, "a")}, [][]Seq{{1}, nil})
+	testkit.Equal(t, "the wait that began with that delivery", c.expedite(x), Unchanged)
+	c.compare()
+}
+
+func TestEndedBackoffKeepsTheAttempts(t *testing.T) {
+	c := newClusterAt(t, LevelTenants, nil)
+	c.publish("a", 3)
+	c.retry(1, "a")
+	testkit.Equal(t, "effect", c.expedite(Expedite{Group: 1, Repo: []byte("a"), Action: EndBackoff}), BackoffEnded)
+	x := c.mustGrant(1, "a", 9)
+	testkit.Equal(t, "attempt, and packets of the lease", answer(x.Attempt, len(x.Packets)), answer(uint32(2), 1))
+}
+
+func TestExpediteLeavesOtherNamespacesAndLevelsAlone(t *testing.T) {
+	for level, repo := range map[uint64]string{LevelFinished: "a", LevelTenants: namespace.ID(7).Qualify("a")} {
+		c := newClusterAt(t, level, nil)
+		c.do(together(setNamespaceOf(7, 1, Limits{}), publishOf(repo, delayedPacket())))
+		for _, action := range []ExpediteAction{EndWait, Promote} {
+			testkit.Equal(t, fmt.Sprint(level, action), c.expedite(Expedite{Group: 1, Repo: []byte(repo), Action: action}), Unchanged)
+		}
+	}
+}
+
+func TestOldestOfTooManyPromotionsEnds(t *testing.T) {
+	c := newClusterAt(t, LevelTenants, nil)
+	for i := range record.MaxPromotions + 1 {
+		c.publish(fmt.Sprint(i), 1)
+		c.expedite(Expedite{Group: 1, Repo: fmt.Append(nil, i), Action: Promote})
+	}
+	c.replicas[0].restart()
+	list := testkit.Must(c.first().PromotedLanes(1))
+	testkit.Equal(t, "promotions, and the oldest", answer(len(list), list[0].Repo), answer(record.MaxPromotions, "1"))
+}
+
+func TestLaneHasTheTenantThatWasNamedLast(t *testing.T) {
+	byMetadata := func(filter Filter) func(*GroupConfig) {
+		return func(c *GroupConfig) { c.FairBy, c.Filter = "meta:V", filter }
+	}
+	c := newClusterAt(t, LevelTenants, byMetadata(Filter{}), byMetadata(ofKinds("k")), nil)
+	c.finishWalks()
+	for _, x := range [][2]string{{"", ""}, {"acme", "acme"}, {"", "acme"}, {"other", "other"}} {
+		c.do(publishOf("r", valued("k", x[0], "")))
+		c.replicas[0].restart()
+		testkit.Equal(t, "after "+x[0], []string{c.runnable(1)[0].Tenant, c.runnable(2)[0].Tenant, c.runnable(3)[0].Tenant}, []string{x[1], x[1], ""})
+	}
+}
+
+func TestWhoSharesTurns(t *testing.T) {
+	const slash = namespace.ID('/')
+	for _, x := range []struct {
+		fairBy string
+		a, b   string
+		same   bool
+	}{
+		{"owner", "acme/api", "acme/web/app", true},
+		{"owner", "acme", wire.UnorderedRepo("acme", "1"), true},
+		{"owner", "acme/api", wire.UnorderedRepo("acme/jobs", "1"), true},
+		{"owner", "acme/api", "acme2/api", false},
+		{"owner", slash.Qualify("acme/api"), slash.Qualify("other/api"), false},
+		{"owner", "/a", "/b", true},
+		{"meta:customer", "acme/api", "other/api", true},
+		{"", wire.UnorderedRepo("jobs", "1"), wire.UnorderedRepo("jobs", "2"), true},
+		{"", wire.UnorderedRepo("acme/a", "1"), wire.UnorderedRepo("acme/b", "1"), false},
+		{"", "acme/api", "acme/web", false},
+	} {
+		f := Fairness{FairBy: x.fairBy}
+		a, b := f.TenantOf(x.a, ""), f.TenantOf(x.b, "")
+		testkit.Equal(t, fmt.Sprintf("%+v", x), a == b && a != "", x.same)
+	}
+}
