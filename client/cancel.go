@@ -28,6 +28,8 @@ type Cancellation struct {
 	Groups, Leased []string
 	// UnorderedRepoID is set for an unordered packet. It names the repository that was created for that packet alone.
 	UnorderedRepoID string
+	// Steps has the sequences of the later steps that [Client.CancelChain] has cancelled. Cancelled, Groups and Leased include them.
+	Steps []uint64
 }
 
 // Cancel withdraws the packet with the given sequence from all groups that have not settled it. A
@@ -42,6 +44,20 @@ func (c *Client) Cancel(ctx context.Context, repo string, sequence uint64) (*Can
 // packet waits.
 func (c *Client) CancelID(ctx context.Context, repo, packetID string) (*Cancellation, error) {
 	return c.cancelPacket(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID})
+}
+
+// CancelChain is like [Client.CancelID], but also withdraws the next packets that descend from the packet, even if the
+// packet itself is finished. If packetID is empty, it finds the packet by its sequence.
+func (c *Client) CancelChain(ctx context.Context, repo, packetID string, sequence uint64) (*Cancellation, error) {
+	const levelWithChains = 15
+	cluster, err := unary(ctx, c, waystationv1.WaystationClient.DescribeCluster, &waystationv1.DescribeClusterRequest{})
+	if err == nil && cluster.GetSupportedFeatureLevel() < levelWithChains { // an older node would cancel only the first packet
+		err = &Error{Code: CodeUnimplemented, Message: "a cancel of a chain needs a newer version on all nodes"}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cancel a packet in %s: %w", repo, err)
+	}
+	return c.cancelPacket(ctx, &waystationv1.CancelPacketRequest{RepoId: repo, PacketId: packetID, Sequence: sequence, Chain: true})
 }
 
 // CancelInGroup withdraws the packet with the given sequence from one group. Other groups still get it.
@@ -74,6 +90,6 @@ func (c *Client) cancelPacket(ctx context.Context, req *waystationv1.CancelPacke
 	}
 	return &Cancellation{
 		Sequence: resp.GetSequence(), Cancelled: resp.GetCancelled(), Groups: resp.GetGroups(), Leased: resp.GetLeased(),
-		UnorderedRepoID: resp.GetUnorderedRepoId(),
+		UnorderedRepoID: resp.GetUnorderedRepoId(), Steps: resp.GetSteps(),
 	}, nil
 }

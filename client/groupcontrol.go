@@ -46,3 +46,47 @@ func (c *Client) SeekGroup(ctx context.Context, name string, to time.Time) error
 	_, err := unary(ctx, c, waystationv1.WaystationClient.SeekGroup, &waystationv1.SeekGroupRequest{Group: name, To: timestamppb.New(to)})
 	return wrapf(err, "seek group %q", name)
 }
+
+// EndedWaits counts the repositories whose next packet no longer waits, by what the packet waited for.
+type EndedWaits struct{ Backoffs, Delays, Debounces uint64 }
+
+// RetryNow ends the back-off, delay or debounce of a repository's next packet in one group. All counts are 0 if the
+// packet had no such wait.
+func (c *Client) RetryNow(ctx context.Context, group, repo string) (EndedWaits, error) {
+	return c.retryNow(ctx, &waystationv1.RetryNowRequest{Group: group, RepoId: repo})
+}
+
+// RetryAllNow is like [Client.RetryNow] for all of a group's repositories. If backoffOnly is true, delays and
+// debounces stay. It blocks until all partitions are finished, and may be repeated.
+func (c *Client) RetryAllNow(ctx context.Context, group string, backoffOnly bool) (EndedWaits, error) {
+	return c.retryNow(ctx, &waystationv1.RetryNowRequest{Group: group, All: true, BackoffOnly: backoffOnly})
+}
+
+func (c *Client) retryNow(ctx context.Context, req *waystationv1.RetryNowRequest) (EndedWaits, error) {
+	resp, err := unary(ctx, c, waystationv1.WaystationClient.RetryNow, req)
+	return EndedWaits{resp.GetBackoffs(), resp.GetDelays(), resp.GetDebounces()}, wrapf(err, "retry in group %q", req.GetGroup())
+}
+
+// Promote makes a repository the next that a worker of the group gets, until the packets that wait now are finished.
+// Their order stays, and so does a back-off or delay. It returns false if no packet of the repository waits for the group.
+func (c *Client) Promote(ctx context.Context, group, repo string) (bool, error) {
+	resp, err := unary(ctx, c, waystationv1.WaystationClient.PromoteRepository, &waystationv1.PromoteRepositoryRequest{Group: group, RepoId: repo})
+	return resp.GetPromoted(), wrapf(err, "promote %s in group %q", repo, group)
+}
+
+// QueuePosition estimates what a waiting packet waits behind.
+type QueuePosition struct {
+	// Queued is false if the packet does not wait for its turn, for example because it is delayed, running or finished.
+	Queued bool
+	// Ahead is the number of packets that go first. If AtLeast is true, not all of them were counted.
+	Ahead   uint64
+	AtLeast bool
+	// Wait is how long they take at the last minute's speed. It is 0 if that speed is unknown.
+	Wait time.Duration
+}
+
+// QueuePosition estimates how many of a group's packets are ahead of a packet. The sequence 0 selects the repository's next packet.
+func (c *Client) QueuePosition(ctx context.Context, group, repo string, sequence uint64) (QueuePosition, error) {
+	x, err := unary(ctx, c, waystationv1.WaystationClient.GetPosition, &waystationv1.GetPositionRequest{Group: group, RepoId: repo, Sequence: sequence})
+	return QueuePosition{x.GetQueued(), x.GetAhead(), x.GetAtLeast(), x.GetWait().AsDuration()}, wrapf(err, "find the position of %s in group %q", repo, group)
+}

@@ -21,7 +21,7 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		kind_result_ttl{key:"l" value{}}
 		variant:"d" variant_share:10 variant_match:"e" variant_max_failures:11 repos:"f" kinds:"g" paused:true
 		newest_by:"h" debounce{seconds:12} debounce_max{seconds:13} stop_superseded:true budget:14 max_in_flight:15 rate_period{seconds:16}
-		budget_period{seconds:17}`
+		budget_period{seconds:17} fair_by:"i" tenant_weight{key:"m" value:18}`
 	seconds := func(n int) *time.Duration { return new(time.Duration(n) * time.Second) }
 	settings := GroupSettings{
 		new("a"), new(1), seconds(2), seconds(3), seconds(4), new(5), new("b"), seconds(0), new("c"), new(0), new(6), new(7), seconds(8),
@@ -31,6 +31,8 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		[]string{"g"},
 		new(true),
 		new("h"), seconds(12), seconds(13), new(true), new(14), new(15), seconds(16), seconds(17),
+		new("i"),
+		map[string]int{"m": 18},
 	}
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.atLevel(wire.LevelCostly, wire.LevelCostly)

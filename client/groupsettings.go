@@ -78,6 +78,12 @@ type GroupSettings struct {
 	Budget, MaxInFlight *int
 	// RatePeriod and BudgetPeriod must be between 1 s and 24 h. The value 0 selects one second.
 	RatePeriod, BudgetPeriod *time.Duration
+	// FairBy says to which tenant a repository belongs: "owner" (its name up to the first /) or "meta:NAME". Tenants
+	// with waiting packets get equal shares of the deliveries. If FairBy is empty, repositories take turns.
+	FairBy *string
+	// TenantWeight multiplies the shares of the given tenants by 1 to 1,000. A value of 0 removes the weight. Tenants
+	// that are not in the map stay unchanged.
+	TenantWeight map[string]int
 }
 
 func (s *GroupSettings) proto() *waystationv1.GroupSettings {
@@ -90,6 +96,10 @@ func (s *GroupSettings) proto() *waystationv1.GroupSettings {
 		Repos: s.Repos, Kinds: s.Kinds, Paused: s.Paused,
 		NewestBy: s.NewestBy, Debounce: durationOf(s.Debounce), DebounceMax: durationOf(s.DebounceMax), StopSuperseded: s.StopSuperseded,
 		Budget: numberOf(s.Budget), MaxInFlight: numberOf(s.MaxInFlight), RatePeriod: durationOf(s.RatePeriod), BudgetPeriod: durationOf(s.BudgetPeriod),
+		FairBy: s.FairBy, TenantWeight: map[string]uint32{},
+	}
+	for tenant, weight := range s.TenantWeight {
+		out.TenantWeight[tenant] = *numberOf(&weight)
 	}
 	for kind, d := range s.KindResultTTL {
 		out.KindResultTtl[kind] = durationpb.New(d)
@@ -110,6 +120,10 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 		Repos: s.Repos, Kinds: s.Kinds, Paused: s.Paused,
 		NewestBy: s.NewestBy, Debounce: durationFrom(s.Debounce), DebounceMax: durationFrom(s.DebounceMax), StopSuperseded: s.StopSuperseded,
 		Budget: numberFrom(s.Budget), MaxInFlight: numberFrom(s.MaxInFlight), RatePeriod: durationFrom(s.RatePeriod), BudgetPeriod: durationFrom(s.BudgetPeriod),
+		FairBy: s.FairBy, TenantWeight: map[string]int{},
+	}
+	for tenant, weight := range s.TenantWeight {
+		out.TenantWeight[tenant] = int(weight)
 	}
 	for kind, d := range s.KindResultTtl {
 		out.KindResultTTL[kind] = d.AsDuration()
@@ -117,9 +131,12 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 	return out
 }
 
-// checkKnown returns an error if an older node has ignored the filter or the pause in s. answer is the
-// node's view of the group. Nodes that know these settings always report Paused.
+// checkKnown returns an error if an older node has ignored the filter, the pause or the tenants in s. answer is the
+// node's view of the group. Nodes that know these settings always report Paused and FairBy.
 func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
+	if (isSet(s.FairBy) || len(s.TenantWeight) > 0) && answer != nil && answer.FairBy == nil {
+		return errors.New("the node runs a version that ignores FairBy and TenantWeight, and has applied only the other settings: update all nodes")
+	}
 	needed := len(s.Repos)+len(s.Kinds) > 0 || s.Paused != nil && *s.Paused
 	if !needed || answer == nil || answer.Paused != nil {
 		return nil

@@ -45,6 +45,7 @@ type Config struct {
 	LogLevel     string        // debug, info, warn or error
 	LogFormat    string        // text or json
 	OTLPEndpoint string        // URL of the trace collector; if empty, the OTEL_ environment variables apply
+	TraceURL     string        // the address of a trace's page for the console, with {trace_id}; empty: no links
 	DrainTimeout time.Duration // how long a shutdown waits for requests in flight
 	DrainDelay   time.Duration // how long a stopping node serves after it has reported that it is not ready
 	StopWait     time.Duration // how long a stop may wait while it would take a majority away

@@ -43,6 +43,7 @@ func (c *Config) nodeFlags() *pflag.FlagSet {
 	fs.StringVar(&c.LogLevel, "log-level", c.LogLevel, "log `LEVEL`: debug, info, warn or error")
 	fs.StringVar(&c.LogFormat, "log-format", c.LogFormat, "log `FORMAT`: text or json")
 	fs.StringVar(&c.OTLPEndpoint, "otlp-endpoint", c.OTLPEndpoint, "export traces to the OpenTelemetry collector at `URL`, such as http://localhost:4318; the standard OTEL_ variables apply too")
+	fs.StringVar(&c.TraceURL, "trace-url", c.TraceURL, "link packets in the console to their traces at `URL`, such as https://jaeger.example/trace/{trace_id}")
 	fs.DurationVar(&c.DrainTimeout, "drain-timeout", c.DrainTimeout, "on shutdown, wait up to `DURATION` for requests in flight")
 	fs.DurationVar(&c.DrainDelay, "drain-delay", c.DrainDelay, "on shutdown, fail /readyz but keep serving for `DURATION`, until load balancers have noticed")
 	fs.DurationVar(&c.StopWait, "stop-wait", c.StopWait, "on shutdown, first keep serving for up to `DURATION` while stopping would take a partition's majority away")

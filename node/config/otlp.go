@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"strconv"
+	"strings"
 )
 
 // ParseOTLPEndpoint parses the address of an OpenTelemetry collector. Its error does not quote a password.
@@ -21,4 +22,17 @@ func ParseOTLPEndpoint(text string) (*url.URL, error) {
 		return nil, fmt.Errorf("has the port %s: want 1 to 65535", u.Port())
 	}
 	return u, nil
+}
+
+// checkTraceURL checks the address to which the console links a packet's trace.
+func checkTraceURL(text string) error {
+	const placeholder = "{trace_id}"
+	u, err := url.Parse(strings.ReplaceAll(text, placeholder, "0"))
+	switch {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !strings.Contains(text, placeholder):
+		return errors.New("want a URL with " + placeholder + ", such as https://jaeger.example/trace/" + placeholder)
+	case u.User != nil:
+		return errors.New("has a user or password, which every viewer of the console could read: leave them out")
+	}
+	return nil
 }

@@ -132,6 +132,9 @@ func (v *validator) node(c *Config) {
 	if _, err := ParseOTLPEndpoint(c.OTLPEndpoint); c.OTLPEndpoint != "" && err != nil {
 		v.fail("otlp-endpoint", "%v", err)
 	}
+	if err := checkTraceURL(c.TraceURL); c.TraceURL != "" && err != nil {
+		v.fail("trace-url", "%v", err)
+	}
 	checkRange(v, "drain-timeout", c.DrainTimeout, 0, time.Hour)
 	checkRange(v, "drain-delay", c.DrainDelay, 0, time.Hour)
 	checkRange(v, "stop-wait", c.StopWait, 0, 30*day)

@@ -227,6 +227,11 @@ export class Client {
     return this.admin.cancelPacket(repo, packet, { group }, rest);
   }
 
+  /** Like `cancel` for all groups, but also withdraws the next packets that descend from the packet, even if it is finished. */
+  async cancelChain(repo: string, packet: number | string, options: CallOptions = {}): Promise<CancelPacketResponse> {
+    return this.admin.cancelPacket(repo, packet, { chain: true }, options);
+  }
+
   /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
   async *deadLetters(group: string, options: Omit<ListDeadLettersRequest, "cursor"> & CallOptions = {}): AsyncGenerator<DeadLetter, void> {
     const { signal, timeoutMs, ...filter } = options;

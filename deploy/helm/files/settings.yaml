@@ -17,4 +17,4 @@
 - {want: text or json, pattern: "(?i)^(text|json)$", flags: [log-format]}
 - {want: "accept, connect or require", pattern: "^(accept|connect|require)$", flags: [peer-tls]}
 - {want: true or false, pattern: "(?i)^(true|false|[tf01])$", flags: [tls-optional, console]}
-- {want: any text, pattern: "", flags: [config, webhook-secrets, cluster-name, zone, tls-client-ca, trusted-proxies, trusted-origins, audit-file, otlp-endpoint]}
+- {want: any text, pattern: "", flags: [config, webhook-secrets, cluster-name, zone, tls-client-ca, trusted-proxies, trusted-origins, audit-file, otlp-endpoint, trace-url]}

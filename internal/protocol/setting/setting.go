@@ -81,8 +81,9 @@ func Find(m proto.Message, name string) (s Setting, ok bool) {
 }
 
 func typeOf(f protoreflect.FieldDescriptor) Type {
-	switch format := apijson.OptionsOf(f).GetFormat(); {
-	case f.Message() != nil: // this case includes maps, whose values are always durations
+	format := apijson.OptionsOf(f).GetFormat()
+	switch f = elementOf(f); {
+	case f.Message() != nil:
 		return Duration
 	case f.Kind() == protoreflect.StringKind:
 		return Text
@@ -94,6 +95,14 @@ func typeOf(f protoreflect.FieldDescriptor) Type {
 		return Percent
 	}
 	return Count
+}
+
+// elementOf returns the descriptor of a map's values. It returns any other field unchanged.
+func elementOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
+	if f.IsMap() {
+		return f.MapValue()
+	}
+	return f
 }
 
 // Name returns the setting's name in the API and in files for `waystation apply`.
@@ -141,7 +150,7 @@ func unless(ok bool, complaint string) error {
 
 // Number converts n to the integer type of the setting's field.
 func (s Setting) Number(n uint64) protoreflect.Value {
-	if s.Field.Kind() == protoreflect.Uint32Kind {
+	if elementOf(s.Field).Kind() == protoreflect.Uint32Kind {
 		return protoreflect.ValueOfUint32(uint32(n))
 	}
 	return protoreflect.ValueOfUint64(n)

@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -571,7 +571,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The relay uses it to keep
@@ -7079,7 +7079,13 @@ type GroupSettings struct {
 	// BudgetPeriod is the period of the budget. It takes the same values as rate_period.
 	BudgetPeriod *durationpb.Duration `protobuf:"bytes,56,opt,name=budget_period,json=budgetPeriod,proto3" json:"budget_period,omitempty"`
 	// MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit.
-	MaxInFlight   *uint32 `protobuf:"varint,57,opt,name=max_in_flight,json=maxInFlight,proto3,oneof" json:"max_in_flight,omitempty"`
+	MaxInFlight *uint32 `protobuf:"varint,57,opt,name=max_in_flight,json=maxInFlight,proto3,oneof" json:"max_in_flight,omitempty"`
+	// FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting packets get equal
+	// shares of the deliveries. If this setting is empty, repositories take turns.
+	FairBy *string `protobuf:"bytes,60,opt,name=fair_by,json=fairBy,proto3,oneof" json:"fair_by,omitempty"`
+	// TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0 removes a tenant
+	// from the list. Tenants that are not in the map stay unchanged.
+	TenantWeight  map[string]uint32 `protobuf:"bytes,61,rep,name=tenant_weight,json=tenantWeight,proto3" json:"tenant_weight,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7322,6 +7328,20 @@ func (x *GroupSettings) GetMaxInFlight() uint32 {
 		return *x.MaxInFlight
 	}
 	return 0
+}
+
+func (x *GroupSettings) GetFairBy() string {
+	if x != nil && x.FairBy != nil {
+		return *x.FairBy
+	}
+	return ""
+}
+
+func (x *GroupSettings) GetTenantWeight() map[string]uint32 {
+	if x != nil {
+		return x.TenantWeight
+	}
+	return nil
 }
 
 type Group struct {
@@ -8679,6 +8699,649 @@ func (x *PurgeGroupResponse) GetCounting() bool {
 	return false
 }
 
+type GetGroupActivityRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetGroupActivityRequest) Reset() {
+	*x = GetGroupActivityRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetGroupActivityRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetGroupActivityRequest) ProtoMessage() {}
+
+func (x *GetGroupActivityRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetGroupActivityRequest.ProtoReflect.Descriptor instead.
+func (*GetGroupActivityRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *GetGroupActivityRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+type GetGroupActivityResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Running has the first unsettled packet of up to 100 leases, oldest first. RunningCount counts all leases.
+	Running      []*RunningPacket `protobuf:"bytes,1,rep,name=running,proto3" json:"running,omitempty"`
+	RunningCount uint64           `protobuf:"varint,2,opt,name=running_count,json=runningCount,proto3" json:"running_count,omitempty"`
+	// Tenants has the 10 tenants with the most leases, and the 10 others with the most waiting repositories. It is empty
+	// unless the group has fair_by.
+	Tenants []*TenantActivity `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	// Capped is true if a partition has more than 500 leases or 5,000 waiting repositories. It has then read only that
+	// many, so both lists may lack entries, and the tenants' counts may be too low.
+	Capped bool `protobuf:"varint,4,opt,name=capped,proto3" json:"capped,omitempty"`
+	// Unanswered lists the partitions whose packets are missing.
+	Unanswered    []uint32 `protobuf:"varint,5,rep,packed,name=unanswered,proto3" json:"unanswered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetGroupActivityResponse) Reset() {
+	*x = GetGroupActivityResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetGroupActivityResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetGroupActivityResponse) ProtoMessage() {}
+
+func (x *GetGroupActivityResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetGroupActivityResponse.ProtoReflect.Descriptor instead.
+func (*GetGroupActivityResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *GetGroupActivityResponse) GetRunning() []*RunningPacket {
+	if x != nil {
+		return x.Running
+	}
+	return nil
+}
+
+func (x *GetGroupActivityResponse) GetRunningCount() uint64 {
+	if x != nil {
+		return x.RunningCount
+	}
+	return 0
+}
+
+func (x *GetGroupActivityResponse) GetTenants() []*TenantActivity {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+func (x *GetGroupActivityResponse) GetCapped() bool {
+	if x != nil {
+		return x.Capped
+	}
+	return false
+}
+
+func (x *GetGroupActivityResponse) GetUnanswered() []uint32 {
+	if x != nil {
+		return x.Unanswered
+	}
+	return nil
+}
+
+type RunningPacket struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	RepoId   string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	Sequence uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Worker   string                 `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`
+	// Since is when the lease began.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
+	Tenant        string                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunningPacket) Reset() {
+	*x = RunningPacket{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunningPacket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunningPacket) ProtoMessage() {}
+
+func (x *RunningPacket) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunningPacket.ProtoReflect.Descriptor instead.
+func (*RunningPacket) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *RunningPacket) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *RunningPacket) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *RunningPacket) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *RunningPacket) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *RunningPacket) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+type TenantActivity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name is empty for the repositories that name no tenant.
+	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Weight uint32 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"`
+	// Running counts the tenant's leases. Waiting counts its repositories and unordered packets that wait for a worker.
+	Running       uint64 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
+	Waiting       uint64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantActivity) Reset() {
+	*x = TenantActivity{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantActivity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantActivity) ProtoMessage() {}
+
+func (x *TenantActivity) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantActivity.ProtoReflect.Descriptor instead.
+func (*TenantActivity) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *TenantActivity) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TenantActivity) GetWeight() uint32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *TenantActivity) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *TenantActivity) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+type GetPositionRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	RepoId string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	// Sequence names the packet. 0 selects the repository's first packet that no worker holds.
+	Sequence      uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPositionRequest) Reset() {
+	*x = GetPositionRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPositionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPositionRequest) ProtoMessage() {}
+
+func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPositionRequest.ProtoReflect.Descriptor instead.
+func (*GetPositionRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *GetPositionRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GetPositionRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *GetPositionRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+type GetPositionResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Queued is false if the packet does not wait for its turn. It is then finished, held by a worker, delayed, or
+	// behind a back-off or a dead letter.
+	Queued bool   `protobuf:"varint,1,opt,name=queued,proto3" json:"queued,omitempty"`
+	Ahead  uint64 `protobuf:"varint,2,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	// AtLeast is true if a partition did not answer, or has more than 10,000 waiting repositories.
+	AtLeast bool `protobuf:"varint,3,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	// Wait is how long the packets ahead take at the last minute's speed. It is absent if no packet was done in that minute.
+	Wait          *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPositionResponse) Reset() {
+	*x = GetPositionResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPositionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPositionResponse) ProtoMessage() {}
+
+func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPositionResponse.ProtoReflect.Descriptor instead.
+func (*GetPositionResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *GetPositionResponse) GetQueued() bool {
+	if x != nil {
+		return x.Queued
+	}
+	return false
+}
+
+func (x *GetPositionResponse) GetAhead() uint64 {
+	if x != nil {
+		return x.Ahead
+	}
+	return 0
+}
+
+func (x *GetPositionResponse) GetAtLeast() bool {
+	if x != nil {
+		return x.AtLeast
+	}
+	return false
+}
+
+func (x *GetPositionResponse) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+type RetryNowRequest struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	RepoId string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	// Sequence, if set, ends the wait only if the repository's next packet has this sequence.
+	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// All replaces repo_id, and selects all of the group's repositories.
+	All bool `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`
+	// BackoffOnly ends only back-offs after failures, and keeps delays and debounces.
+	BackoffOnly   bool `protobuf:"varint,5,opt,name=backoff_only,json=backoffOnly,proto3" json:"backoff_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryNowRequest) Reset() {
+	*x = RetryNowRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryNowRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryNowRequest) ProtoMessage() {}
+
+func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryNowRequest.ProtoReflect.Descriptor instead.
+func (*RetryNowRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *RetryNowRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *RetryNowRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+func (x *RetryNowRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *RetryNowRequest) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *RetryNowRequest) GetBackoffOnly() bool {
+	if x != nil {
+		return x.BackoffOnly
+	}
+	return false
+}
+
+// RetryNowResponse counts the repositories whose next packet no longer waits, by what the packet waited for.
+type RetryNowResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Backoffs      uint64                 `protobuf:"varint,1,opt,name=backoffs,proto3" json:"backoffs,omitempty"`
+	Delays        uint64                 `protobuf:"varint,2,opt,name=delays,proto3" json:"delays,omitempty"`
+	Debounces     uint64                 `protobuf:"varint,3,opt,name=debounces,proto3" json:"debounces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryNowResponse) Reset() {
+	*x = RetryNowResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryNowResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryNowResponse) ProtoMessage() {}
+
+func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryNowResponse.ProtoReflect.Descriptor instead.
+func (*RetryNowResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *RetryNowResponse) GetBackoffs() uint64 {
+	if x != nil {
+		return x.Backoffs
+	}
+	return 0
+}
+
+func (x *RetryNowResponse) GetDelays() uint64 {
+	if x != nil {
+		return x.Delays
+	}
+	return 0
+}
+
+func (x *RetryNowResponse) GetDebounces() uint64 {
+	if x != nil {
+		return x.Debounces
+	}
+	return 0
+}
+
+type PromoteRepositoryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	RepoId        string                 `protobuf:"bytes,2,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteRepositoryRequest) Reset() {
+	*x = PromoteRepositoryRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteRepositoryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteRepositoryRequest) ProtoMessage() {}
+
+func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteRepositoryRequest.ProtoReflect.Descriptor instead.
+func (*PromoteRepositoryRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *PromoteRepositoryRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PromoteRepositoryRequest) GetRepoId() string {
+	if x != nil {
+		return x.RepoId
+	}
+	return ""
+}
+
+type PromoteRepositoryResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Promoted is false if no packet of the repository waits for the group.
+	Promoted      bool `protobuf:"varint,1,opt,name=promoted,proto3" json:"promoted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteRepositoryResponse) Reset() {
+	*x = PromoteRepositoryResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteRepositoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteRepositoryResponse) ProtoMessage() {}
+
+func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteRepositoryResponse.ProtoReflect.Descriptor instead.
+func (*PromoteRepositoryResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *PromoteRepositoryResponse) GetPromoted() bool {
+	if x != nil {
+		return x.Promoted
+	}
+	return false
+}
+
 type SeekGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -8692,7 +9355,7 @@ type SeekGroupRequest struct {
 
 func (x *SeekGroupRequest) Reset() {
 	*x = SeekGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8704,7 +9367,7 @@ func (x *SeekGroupRequest) String() string {
 func (*SeekGroupRequest) ProtoMessage() {}
 
 func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8717,7 +9380,7 @@ func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupRequest.ProtoReflect.Descriptor instead.
 func (*SeekGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *SeekGroupRequest) GetGroup() string {
@@ -8755,7 +9418,7 @@ type SeekGroupResponse struct {
 
 func (x *SeekGroupResponse) Reset() {
 	*x = SeekGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8767,7 +9430,7 @@ func (x *SeekGroupResponse) String() string {
 func (*SeekGroupResponse) ProtoMessage() {}
 
 func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8780,7 +9443,7 @@ func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupResponse.ProtoReflect.Descriptor instead.
 func (*SeekGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SeekGroupResponse) GetTo() *timestamppb.Timestamp {
@@ -8822,7 +9485,7 @@ type ListRepositoriesRequest struct {
 
 func (x *ListRepositoriesRequest) Reset() {
 	*x = ListRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8834,7 +9497,7 @@ func (x *ListRepositoriesRequest) String() string {
 func (*ListRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8847,7 +9510,7 @@ func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListRepositoriesRequest) GetBy() string {
@@ -8898,7 +9561,7 @@ type ListRepositoriesResponse struct {
 
 func (x *ListRepositoriesResponse) Reset() {
 	*x = ListRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8910,7 +9573,7 @@ func (x *ListRepositoriesResponse) String() string {
 func (*ListRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8923,7 +9586,7 @@ func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListRepositoriesResponse) GetRepos() []*RepositorySummary {
@@ -8965,7 +9628,7 @@ type RepositorySummary struct {
 
 func (x *RepositorySummary) Reset() {
 	*x = RepositorySummary{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8977,7 +9640,7 @@ func (x *RepositorySummary) String() string {
 func (*RepositorySummary) ProtoMessage() {}
 
 func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8990,7 +9653,7 @@ func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositorySummary.ProtoReflect.Descriptor instead.
 func (*RepositorySummary) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RepositorySummary) GetRepoId() string {
@@ -9040,7 +9703,7 @@ type ListStuckRepositoriesRequest struct {
 
 func (x *ListStuckRepositoriesRequest) Reset() {
 	*x = ListStuckRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9052,7 +9715,7 @@ func (x *ListStuckRepositoriesRequest) String() string {
 func (*ListStuckRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9065,7 +9728,7 @@ func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListStuckRepositoriesRequest) GetGroup() string {
@@ -9096,7 +9759,7 @@ type ListStuckRepositoriesResponse struct {
 
 func (x *ListStuckRepositoriesResponse) Reset() {
 	*x = ListStuckRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9108,7 +9771,7 @@ func (x *ListStuckRepositoriesResponse) String() string {
 func (*ListStuckRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9121,7 +9784,7 @@ func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListStuckRepositoriesResponse) GetRepos() []*StuckRepository {
@@ -9167,7 +9830,7 @@ type StuckRepository struct {
 
 func (x *StuckRepository) Reset() {
 	*x = StuckRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9179,7 +9842,7 @@ func (x *StuckRepository) String() string {
 func (*StuckRepository) ProtoMessage() {}
 
 func (x *StuckRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9192,7 +9855,7 @@ func (x *StuckRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckRepository.ProtoReflect.Descriptor instead.
 func (*StuckRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *StuckRepository) GetRepoId() string {
@@ -9251,14 +9914,16 @@ type CancelPacketRequest struct {
 	PacketId   string                 `protobuf:"bytes,3,opt,name=packet_id,json=packetId,proto3" json:"packet_id,omitempty"`
 	OrSequence bool                   `protobuf:"varint,4,opt,name=or_sequence,json=orSequence,proto3" json:"or_sequence,omitempty"`
 	// Group, if set, cancels the packet only in this group.
-	Group         string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,5,opt,name=group,proto3" json:"group,omitempty"`
+	// Chain also cancels the next packets that descend from this one, even if this one is finished. It cannot be combined with group.
+	Chain         bool `protobuf:"varint,6,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelPacketRequest) Reset() {
 	*x = CancelPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9270,7 +9935,7 @@ func (x *CancelPacketRequest) String() string {
 func (*CancelPacketRequest) ProtoMessage() {}
 
 func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9283,7 +9948,7 @@ func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketRequest.ProtoReflect.Descriptor instead.
 func (*CancelPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *CancelPacketRequest) GetRepoId() string {
@@ -9321,23 +9986,32 @@ func (x *CancelPacketRequest) GetGroup() string {
 	return ""
 }
 
+func (x *CancelPacketRequest) GetChain() bool {
+	if x != nil {
+		return x.Chain
+	}
+	return false
+}
+
 type CancelPacketResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Sequence uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// Cancelled is false if the packet was no longer waiting.
+	// Cancelled is false if the packet was no longer waiting, and no later step was cancelled.
 	Cancelled bool `protobuf:"varint,2,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	// Groups lists the groups in which the packet waited, and leased those in which it was in flight.
+	// Groups lists the groups in which the packet or a later step waited, and leased those in which one was in flight.
 	Groups []string `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
 	Leased []string `protobuf:"bytes,4,rep,name=leased,proto3" json:"leased,omitempty"`
 	// UnorderedRepoID is as in LookupPacketResponse.
 	UnorderedRepoId string `protobuf:"bytes,5,opt,name=unordered_repo_id,json=unorderedRepoId,proto3" json:"unordered_repo_id,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Steps has the sequences of the later steps that chain has cancelled.
+	Steps         []uint64 `protobuf:"varint,6,rep,packed,name=steps,proto3" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CancelPacketResponse) Reset() {
 	*x = CancelPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9349,7 +10023,7 @@ func (x *CancelPacketResponse) String() string {
 func (*CancelPacketResponse) ProtoMessage() {}
 
 func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9362,7 +10036,7 @@ func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketResponse.ProtoReflect.Descriptor instead.
 func (*CancelPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *CancelPacketResponse) GetSequence() uint64 {
@@ -9400,6 +10074,13 @@ func (x *CancelPacketResponse) GetUnorderedRepoId() string {
 	return ""
 }
 
+func (x *CancelPacketResponse) GetSteps() []uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
 // ErasePacketRequest selects a packet in the same way as LookupPacketRequest.
 type ErasePacketRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -9418,7 +10099,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9430,7 +10111,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9443,7 +10124,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -9515,7 +10196,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9527,7 +10208,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9540,7 +10221,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -9631,7 +10312,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9643,7 +10324,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9656,7 +10337,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -9728,7 +10409,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9740,7 +10421,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9753,7 +10434,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Namespace) GetName() string {
@@ -9787,7 +10468,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9799,7 +10480,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9812,7 +10493,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -9838,7 +10519,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9850,7 +10531,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9863,7 +10544,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -9883,7 +10564,7 @@ type UpdateNamespaceRequest struct {
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9895,7 +10576,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9908,7 +10589,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -9934,7 +10615,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9946,7 +10627,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9959,7 +10640,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -9978,7 +10659,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9990,7 +10671,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10003,7 +10684,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -10021,7 +10702,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10033,7 +10714,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10046,7 +10727,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
 }
 
 type GetNamespaceRequest struct {
@@ -10058,7 +10739,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10070,7 +10751,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10083,7 +10764,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -10112,7 +10793,7 @@ type GetNamespaceResponse struct {
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10124,7 +10805,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10137,7 +10818,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -10203,7 +10884,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10215,7 +10896,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10228,7 +10909,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -10263,7 +10944,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10275,7 +10956,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10288,7 +10969,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -10321,7 +11002,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10333,7 +11014,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10346,7 +11027,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -10385,7 +11066,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10397,7 +11078,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10410,7 +11091,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Schedule) GetName() string {
@@ -10458,7 +11139,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10470,7 +11151,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10483,7 +11164,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -10509,7 +11190,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10521,7 +11202,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10534,7 +11215,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -10554,7 +11235,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10566,7 +11247,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10579,7 +11260,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -10605,7 +11286,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10617,7 +11298,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10630,7 +11311,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -10649,7 +11330,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10661,7 +11342,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10674,7 +11355,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -10692,7 +11373,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10704,7 +11385,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10717,7 +11398,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
 }
 
 type ListSchedulesRequest struct {
@@ -10734,7 +11415,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10746,7 +11427,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10759,7 +11440,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -10794,7 +11475,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10806,7 +11487,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10819,7 +11500,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -10854,7 +11535,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10866,7 +11547,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10879,7 +11560,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -10964,7 +11645,7 @@ type CheckSettingsResponse struct {
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10976,7 +11657,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10989,7 +11670,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -11021,7 +11702,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11033,7 +11714,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11046,7 +11727,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
 }
 
 type UpgradeClusterResponse struct {
@@ -11058,7 +11739,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11070,7 +11751,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11083,7 +11764,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -11103,7 +11784,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11115,7 +11796,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11128,7 +11809,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -11153,7 +11834,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11165,7 +11846,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11178,7 +11859,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -11238,7 +11919,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11250,7 +11931,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11263,7 +11944,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Finding) GetKind() string {
@@ -11353,7 +12034,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11365,7 +12046,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11378,7 +12059,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -11408,7 +12089,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11420,7 +12101,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11433,7 +12114,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -11508,7 +12189,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11520,7 +12201,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11533,7 +12214,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -11632,7 +12313,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11644,7 +12325,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11657,7 +12338,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -11682,7 +12363,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11694,7 +12375,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11707,7 +12388,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 type DescribeClusterResponse struct {
@@ -11746,7 +12427,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11758,7 +12439,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11771,7 +12452,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -11903,7 +12584,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11915,7 +12596,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11928,7 +12609,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Zone) GetName() string {
@@ -11998,7 +12679,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12010,7 +12691,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12023,7 +12704,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -12052,7 +12733,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12064,7 +12745,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12077,7 +12758,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -12105,7 +12786,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12117,7 +12798,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12130,7 +12811,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -12150,7 +12831,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12162,7 +12843,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12175,7 +12856,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -12196,7 +12877,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12208,7 +12889,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12221,7 +12902,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -12246,7 +12927,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12258,7 +12939,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12271,7 +12952,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 // UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is derived from
@@ -12287,7 +12968,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12299,7 +12980,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12312,7 +12993,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -12347,7 +13028,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12359,7 +13040,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12372,7 +13053,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -12421,7 +13102,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12433,7 +13114,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12446,7 +13127,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -12475,7 +13156,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12487,7 +13168,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12500,7 +13181,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -12527,7 +13208,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12539,7 +13220,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12552,7 +13233,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -12572,7 +13253,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12584,7 +13265,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12597,7 +13278,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -12617,7 +13298,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12629,7 +13310,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12642,7 +13323,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -12682,7 +13363,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12694,7 +13375,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12707,7 +13388,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *Node) GetId() string {
@@ -12815,7 +13496,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12827,7 +13508,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12840,7 +13521,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -12876,7 +13557,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12888,7 +13569,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12901,7 +13582,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -12953,7 +13634,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12965,7 +13646,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12978,7 +13659,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -13047,7 +13728,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13059,7 +13740,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13072,7 +13753,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -13092,7 +13773,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13104,7 +13785,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13117,7 +13798,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -13144,7 +13825,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13156,7 +13837,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13169,7 +13850,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -13229,7 +13910,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13241,7 +13922,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13254,7 +13935,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -13337,7 +14018,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13349,7 +14030,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13362,7 +14043,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -13383,7 +14064,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13395,7 +14076,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13408,7 +14089,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -13435,7 +14116,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13447,7 +14128,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13460,7 +14141,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -13478,7 +14159,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13490,7 +14171,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13503,7 +14184,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 // GroupHead describes an exported raft group.
@@ -13529,7 +14210,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13541,7 +14222,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13554,7 +14235,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -13641,7 +14322,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13653,7 +14334,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13666,7 +14347,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -13705,7 +14386,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13717,7 +14398,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13730,7 +14411,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -13791,7 +14472,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13803,7 +14484,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13816,7 +14497,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Worker) GetGroup() string {
@@ -13945,7 +14626,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13957,7 +14638,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13970,7 +14651,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -14006,7 +14687,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14018,7 +14699,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14031,7 +14712,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -14078,7 +14759,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14090,7 +14771,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14103,7 +14784,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -14219,7 +14900,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14231,7 +14912,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14244,7 +14925,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Limits) GetTier() string {
@@ -14313,7 +14994,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14325,7 +15006,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14338,7 +15019,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -14387,7 +15068,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14399,7 +15080,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14412,7 +15093,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -14467,7 +15148,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14479,7 +15160,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14492,7 +15173,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *Key) GetName() string {
@@ -14590,7 +15271,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14602,7 +15283,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14615,7 +15296,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -14673,7 +15354,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14685,7 +15366,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14698,7 +15379,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -14735,7 +15416,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14747,7 +15428,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14760,7 +15441,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -14801,7 +15482,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14813,7 +15494,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14826,7 +15507,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -14858,7 +15539,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14870,7 +15551,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14883,7 +15564,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -14932,7 +15613,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14944,7 +15625,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14957,7 +15638,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -14991,7 +15672,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15003,7 +15684,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15016,7 +15697,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -15044,7 +15725,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15056,7 +15737,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15069,7 +15750,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -15101,7 +15782,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15113,7 +15794,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15126,7 +15807,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -15168,7 +15849,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15180,7 +15861,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15193,7 +15874,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -15237,14 +15918,16 @@ type ConsoleSession struct {
 	// Version is the version of the node that answers.
 	Version string `protobuf:"bytes,11,opt,name=version,proto3" json:"version,omitempty"`
 	// The field `now` is the current time on the node that answers.
-	Now           *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=now,proto3" json:"now,omitempty"`
+	Now *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=now,proto3" json:"now,omitempty"`
+	// TraceUrl is the node's --trace-url: the address of a trace's page, in which {trace_id} stands for the trace.
+	TraceUrl      string `protobuf:"bytes,13,opt,name=trace_url,json=traceUrl,proto3" json:"trace_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15256,7 +15939,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15269,7 +15952,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -15356,6 +16039,13 @@ func (x *ConsoleSession) GetNow() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ConsoleSession) GetTraceUrl() string {
+	if x != nil {
+		return x.TraceUrl
+	}
+	return ""
+}
+
 type RequireKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Off lets calls without a key in again.
@@ -15366,7 +16056,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15378,7 +16068,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15391,7 +16081,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -15411,7 +16101,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15423,7 +16113,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15436,7 +16126,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -15473,7 +16163,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15485,7 +16175,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15498,7 +16188,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -15561,7 +16251,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15573,7 +16263,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15586,7 +16276,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -15632,7 +16322,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15644,7 +16334,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15657,7 +16347,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -15756,7 +16446,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15768,7 +16458,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15781,7 +16471,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *CallSpec) GetName() string {
@@ -15859,7 +16549,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15871,7 +16561,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15884,7 +16574,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -16012,7 +16702,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16024,7 +16714,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16037,7 +16727,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -16145,7 +16835,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16157,7 +16847,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16170,7 +16860,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *JsonKey) GetName() string {
@@ -16258,7 +16948,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16270,7 +16960,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16283,7 +16973,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Setting) GetHelp() string {
@@ -16388,7 +17078,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16400,7 +17090,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16413,7 +17103,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -16443,7 +17133,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16455,7 +17145,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16468,7 +17158,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -17174,7 +17864,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\x8a.\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xa82\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x80\x01\n" +
@@ -17248,10 +17938,17 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\rbudget_period\x188 \x01(\v2\x19.google.protobuf.DurationBS\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18I\n" +
 	"*the window of the budget; --budget sets it\x12\x00*\x021s2\a24h0m0sB\x00`\vj\ba budgetR\fbudgetPeriod\x12\xb9\x01\n" +
 	"\rmax_in_flight\x189 \x01(\rB\x8f\x01\xe2\xf9\x18\x8a\x01\n" +
-	">let all workers together hold at most `N` packets; 0: no limit\x1a\rmax in flight\"\x06budget2\a1000000B\bno limit`\vj\x1ca limit on packets in flightH\x10R\vmaxInFlight\x88\x01\x01\x1a[\n" +
+	">let all workers together hold at most `N` packets; 0: no limit\x1a\rmax in flight\"\x06budget2\a1000000B\bno limit`\vj\x1ca limit on packets in flightH\x10R\vmaxInFlight\x88\x01\x01\x12\xea\x01\n" +
+	"\afair_by\x18< \x01(\tB\xcb\x01\xe2\xf9\x18\xc6\x01\n" +
+	"\x8d\x01let tenants take turns; `NAME` is owner (a repository's name up to its first /), or metadata as in meta:customer; \"\": repositories take turns\x1a\afair by2\x03256:\x0ebytes of UTF-8`\x0fj\x14a group with tenantsH\x11R\x06fairBy\x88\x01\x01\x12\xe1\x01\n" +
+	"\rtenant_weight\x18= \x03(\v2..waystation.v1.GroupSettings.TenantWeightEntryB\x8b\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18\x80\x01\n" +
+	"Vgive a tenant N times the usual share, as `TENANT=N`; 0 removes the weight; repeatable\x1a\v  weight of*\x0112\x041000B\x10the usual weightR\ftenantWeight\x1a[\n" +
 	"\x12KindResultTtlEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
-	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01:\x04\xd8\xf3\x18\x01B\b\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\x1a?\n" +
+	"\x11TenantWeightEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01:\x04\xd8\xf3\x18\x01B\b\n" +
 	"\x06_startB\x0f\n" +
 	"\r_max_attemptsB\f\n" +
 	"\n" +
@@ -17271,7 +17968,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"_newest_byB\x12\n" +
 	"\x10_stop_supersededB\t\n" +
 	"\a_budgetB\x10\n" +
-	"\x0e_max_in_flight\"\xd9\x01\n" +
+	"\x0e_max_in_flightB\n" +
+	"\n" +
+	"\b_fair_by\"\xd9\x01\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12@\n" +
@@ -17380,7 +18079,52 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06purged\x18\x03 \x01(\bR\x06purged\x12+\n" +
 	"\bcounting\x18\x04 \x01(\bB\x0f\xe2\xf3\x18\v\b\x03\x1a\apacketsR\bcounting:\x1e\xd2\xf3\x18\x1a\n" +
 	"\x05group\x12\n" +
-	"The group.\"\x05group\"\xf1\x01\n" +
+	"The group.\"\x05group\"/\n" +
+	"\x17GetGroupActivityRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"\xf0\x01\n" +
+	"\x18GetGroupActivityResponse\x126\n" +
+	"\arunning\x18\x01 \x03(\v2\x1c.waystation.v1.RunningPacketR\arunning\x12#\n" +
+	"\rrunning_count\x18\x02 \x01(\x04R\frunningCount\x127\n" +
+	"\atenants\x18\x03 \x03(\v2\x1d.waystation.v1.TenantActivityR\atenants\x12\x16\n" +
+	"\x06capped\x18\x04 \x01(\bR\x06capped\x12&\n" +
+	"\n" +
+	"unanswered\x18\x05 \x03(\rB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"unanswered\"\xae\x01\n" +
+	"\rRunningPacket\x12\x17\n" +
+	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x16\n" +
+	"\x06worker\x18\x03 \x01(\tR\x06worker\x120\n" +
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1e\n" +
+	"\x06tenant\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06tenant\"p\n" +
+	"\x0eTenantActivity\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06weight\x18\x02 \x01(\rR\x06weight\x12\x18\n" +
+	"\arunning\x18\x03 \x01(\x04R\arunning\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\x04R\awaiting\"_\n" +
+	"\x12GetPositionRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
+	"\arepo_id\x18\x02 \x01(\tR\x06repoId\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\x95\x01\n" +
+	"\x13GetPositionResponse\x12\x16\n" +
+	"\x06queued\x18\x01 \x01(\bR\x06queued\x12\x14\n" +
+	"\x05ahead\x18\x02 \x01(\x04R\x05ahead\x12\x19\n" +
+	"\bat_least\x18\x03 \x01(\bR\aatLeast\x125\n" +
+	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationB\x06\xe2\xf3\x18\x020\x03R\x04wait\"\x91\x01\n" +
+	"\x0fRetryNowRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
+	"\arepo_id\x18\x02 \x01(\tR\x06repoId\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x10\n" +
+	"\x03all\x18\x04 \x01(\bR\x03all\x12!\n" +
+	"\fbackoff_only\x18\x05 \x01(\bR\vbackoffOnly\"d\n" +
+	"\x10RetryNowResponse\x12\x1a\n" +
+	"\bbackoffs\x18\x01 \x01(\x04R\bbackoffs\x12\x16\n" +
+	"\x06delays\x18\x02 \x01(\x04R\x06delays\x12\x1c\n" +
+	"\tdebounces\x18\x03 \x01(\x04R\tdebounces\"I\n" +
+	"\x18PromoteRepositoryRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
+	"\arepo_id\x18\x02 \x01(\tR\x06repoId\"7\n" +
+	"\x19PromoteRepositoryResponse\x12\x1a\n" +
+	"\bpromoted\x18\x01 \x01(\bR\bpromoted\"\xf1\x01\n" +
 	"\x10SeekGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x122\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xe2\xf3\x18\x02\b\x05R\x02to\x123\n" +
@@ -17427,20 +18171,22 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bsequence\x18\x04 \x01(\x04R\bsequence\x12\x18\n" +
 	"\awaiting\x18\x05 \x01(\x04R\awaiting\x12-\n" +
 	"\x0ewaiting_capped\x18\x06 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\rwaitingCapped\x121\n" +
-	"\x06status\x18\a \x01(\v2\x19.waystation.v1.LaneStatusR\x06status\"\x9e\x01\n" +
+	"\x06status\x18\a \x01(\v2\x19.waystation.v1.LaneStatusR\x06status\"\xb4\x01\n" +
 	"\x13CancelPacketRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1b\n" +
 	"\tpacket_id\x18\x03 \x01(\tR\bpacketId\x12\x1f\n" +
 	"\vor_sequence\x18\x04 \x01(\bR\n" +
 	"orSequence\x12\x14\n" +
-	"\x05group\x18\x05 \x01(\tR\x05group\"\xdd\x01\n" +
+	"\x05group\x18\x05 \x01(\tR\x05group\x12\x14\n" +
+	"\x05chain\x18\x06 \x01(\bR\x05chain\"\xfb\x01\n" +
 	"\x14CancelPacketResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x1c\n" +
 	"\tcancelled\x18\x02 \x01(\bR\tcancelled\x12\x16\n" +
 	"\x06groups\x18\x03 \x03(\tR\x06groups\x12\x16\n" +
 	"\x06leased\x18\x04 \x03(\tR\x06leased\x122\n" +
-	"\x11unordered_repo_id\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId:'\xd2\xf3\x18#\n" +
+	"\x11unordered_repo_id\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0funorderedRepoId\x12\x1c\n" +
+	"\x05steps\x18\x06 \x03(\x04B\x06\xe2\xf3\x18\x02\b\x03R\x05steps:'\xd2\xf3\x18#\n" +
 	"\arepo_id\x12\x0fThe repository.\"\arepo_id\"\xbe\x01\n" +
 	"\x12ErasePacketRequest\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -17939,7 +18685,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"Z\n" +
 	"\x10ListKeysResponse\x12&\n" +
 	"\x04keys\x18\x01 \x03(\v2\x12.waystation.v1.KeyR\x04keys\x12\x1e\n" +
-	"\x06cursor\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06cursor\"\x84\x03\n" +
+	"\x06cursor\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06cursor\"\xa9\x03\n" +
 	"\x0eConsoleSession\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -17956,7 +18702,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04node\x18\n" +
 	" \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\v \x01(\tR\aversion\x126\n" +
-	"\x03now\x18\f \x01(\v2\x1a.google.protobuf.TimestampB\b\xe2\xf3\x18\x04\b\x010\x04R\x03now\"&\n" +
+	"\x03now\x18\f \x01(\v2\x1a.google.protobuf.TimestampB\b\xe2\xf3\x18\x04\b\x010\x04R\x03now\x12#\n" +
+	"\ttrace_url\x18\r \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\btraceUrl\"&\n" +
 	"\x12RequireKeysRequest\x12\x10\n" +
 	"\x03off\x18\x01 \x01(\bR\x03off\"S\n" +
 	"\x13RequireKeysResponse\x12\x1a\n" +
@@ -18125,7 +18872,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xd9j\n" +
+	"\aRELEASE\x10\x042\xefo\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -18198,19 +18945,27 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	".GET /v1/groups?counts&by&contains&limit&offset2F\n" +
 	"\x16GET /v1/groups/{group}\x12\bGetGroup\x1a\x1bGetGroup returns one group.*\x05Group\x12\x9b\x01\n" +
 	"\x0fGetGroupHistory\x12%.waystation.v1.GetGroupHistoryRequest\x1a&.waystation.v1.GetGroupHistoryResponse\"9\xca\xf3\x185\x12\rgroup history\x1a\x02\x02\x042 \n" +
-	"\x1eGET /v1/groups/{group}/history\x12\x9b\x01\n" +
+	"\x1eGET /v1/groups/{group}/history\x12\x9f\x01\n" +
+	"\x10GetGroupActivity\x12&.waystation.v1.GetGroupActivityRequest\x1a'.waystation.v1.GetGroupActivityResponse\":\xca\xf3\x186\x12\x0egroup activity\x1a\x01\x042!\n" +
+	"\x1fGET /v1/groups/{group}/activity\x12\x9c\x01\n" +
+	"\vGetPosition\x12!.waystation.v1.GetPositionRequest\x1a\".waystation.v1.GetPositionResponse\"F\xca\xf3\x18B\x12\bposition\x1a\x02\x03\x0422\n" +
+	"0GET /v1/groups/{group}/position?repo_id&sequence\x12\x9b\x01\n" +
 	"\n" +
 	"PurgeGroup\x12 .waystation.v1.PurgeGroupRequest\x1a!.waystation.v1.PurgeGroupResponse\"H\xca\xf3\x18D\x12\vgroup purge\x1a\x01\x05\"\x01\x03*\x0epackets purged2\x1f\n" +
-	"\x1dPOST /v1/groups/{group}/purge\x12\x86\x01\n" +
+	"\x1dPOST /v1/groups/{group}/purge\x12\x9b\x01\n" +
+	"\bRetryNow\x12\x1e.waystation.v1.RetryNowRequest\x1a\x1f.waystation.v1.RetryNowResponse\"N\xca\xf3\x18J\x12\x05retry\x1a\x01\x05\"\x02\x03\x06*\x19backoffs delays debounces2\x1f\n" +
+	"\x1dPOST /v1/groups/{group}/retry\x12\xa8\x01\n" +
+	"\x11PromoteRepository\x12'.waystation.v1.PromoteRepositoryRequest\x1a(.waystation.v1.PromoteRepositoryResponse\"@\xca\xf3\x18<\x12\apromote\x1a\x01\x05\"\x01\x03*\bpromoted2!\n" +
+	"\x1fPOST /v1/groups/{group}/promote\x12\x86\x01\n" +
 	"\tSeekGroup\x12\x1f.waystation.v1.SeekGroupRequest\x1a .waystation.v1.SeekGroupResponse\"6\xca\xf3\x182\x12\n" +
 	"group seek\x1a\x01\x05\"\x01\x032\x1e\n" +
 	"\x1cPOST /v1/groups/{group}/seek\x12\xa1\x01\n" +
 	"\x10ListRepositories\x12&.waystation.v1.ListRepositoriesRequest\x1a'.waystation.v1.ListRepositoriesResponse\"<\xca\xf3\x188\x12\x05repos\x1a\x01\x042,\n" +
 	"*GET /v1/repos?by&group&prefix&limit&cursor\x12\xb0\x01\n" +
 	"\x15ListStuckRepositories\x12+.waystation.v1.ListStuckRepositoriesRequest\x1a,.waystation.v1.ListStuckRepositoriesResponse\"<\xca\xf3\x188\x12\rrepos --stuck\x1a\x01\x042$\n" +
-	"\"GET /v1/groups/{group}/stuck?limit\x12\xe4\x01\n" +
-	"\fCancelPacket\x12\".waystation.v1.CancelPacketRequest\x1a#.waystation.v1.CancelPacketResponse\"\x8a\x01\xca\xf3\x18\x85\x01\x12\x06cancel\x1a\x01\x05\"\x01\x03*\x12sequence cancelled2a\n" +
-	"1DELETE /v1/repos/{repo}/packets/{packet}?by&groupJ,with 409 if the packet was no longer waiting\x12\xee\x01\n" +
+	"\"GET /v1/groups/{group}/stuck?limit\x12\xf0\x01\n" +
+	"\fCancelPacket\x12\".waystation.v1.CancelPacketRequest\x1a#.waystation.v1.CancelPacketResponse\"\x96\x01\xca\xf3\x18\x91\x01\x12\x06cancel\x1a\x01\x05\"\x01\x03*\x18sequence cancelled steps2g\n" +
+	"7DELETE /v1/repos/{repo}/packets/{packet}?by&group&chainJ,with 409 if the packet was no longer waiting\x12\xee\x01\n" +
 	"\vErasePacket\x12!.waystation.v1.ErasePacketRequest\x1a\".waystation.v1.ErasePacketResponse\"\x97\x01\xca\xf3\x18\x92\x01\x12\x05erase\x1a\x01\x05\"\x01\x03*\x17sequence erased pending2j\n" +
 	"HDELETE /v1/repos/{repo}/packets/{packet}?by&erase=true&wait_ms&forgottenB\x1ewhile a node has not confirmed\x12\x97\x01\n" +
 	"\x0fCreateNamespace\x12%.waystation.v1.CreateNamespaceRequest\x1a&.waystation.v1.CreateNamespaceResponse\"5\xca\xf3\x181\x12\x10namespace create\x1a\x01\x05\"\x03\x01\x03\n" +
@@ -18351,7 +19106,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 210)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 221)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -18460,139 +19215,150 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*ListGroupsResponse)(nil),            // 104: waystation.v1.ListGroupsResponse
 	(*PurgeGroupRequest)(nil),             // 105: waystation.v1.PurgeGroupRequest
 	(*PurgeGroupResponse)(nil),            // 106: waystation.v1.PurgeGroupResponse
-	(*SeekGroupRequest)(nil),              // 107: waystation.v1.SeekGroupRequest
-	(*SeekGroupResponse)(nil),             // 108: waystation.v1.SeekGroupResponse
-	(*ListRepositoriesRequest)(nil),       // 109: waystation.v1.ListRepositoriesRequest
-	(*ListRepositoriesResponse)(nil),      // 110: waystation.v1.ListRepositoriesResponse
-	(*RepositorySummary)(nil),             // 111: waystation.v1.RepositorySummary
-	(*ListStuckRepositoriesRequest)(nil),  // 112: waystation.v1.ListStuckRepositoriesRequest
-	(*ListStuckRepositoriesResponse)(nil), // 113: waystation.v1.ListStuckRepositoriesResponse
-	(*StuckRepository)(nil),               // 114: waystation.v1.StuckRepository
-	(*CancelPacketRequest)(nil),           // 115: waystation.v1.CancelPacketRequest
-	(*CancelPacketResponse)(nil),          // 116: waystation.v1.CancelPacketResponse
-	(*ErasePacketRequest)(nil),            // 117: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 118: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 119: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 120: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 121: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 122: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 123: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 124: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 125: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 126: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 127: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 128: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 129: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 130: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 131: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 132: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 133: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 134: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 135: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 136: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 137: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 138: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 139: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 140: waystation.v1.ListSchedulesResponse
-	(*CheckSettingsRequest)(nil),          // 141: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 142: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 143: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 144: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 145: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 146: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 147: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 148: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 149: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 150: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 151: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 152: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 153: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 154: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 155: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 156: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 157: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 158: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 159: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 160: waystation.v1.DrainZoneResponse
-	(*UpdateSafety)(nil),                  // 161: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 162: waystation.v1.Event
-	(*Operation)(nil),                     // 163: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 164: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 165: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 166: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 167: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 168: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 169: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 170: waystation.v1.Addresses
-	(*Partition)(nil),                     // 171: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 172: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 173: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 174: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 175: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 176: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 177: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 178: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 179: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 180: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 181: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 182: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 183: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 184: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 185: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 186: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 187: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 188: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 189: waystation.v1.Grant
-	(*Key)(nil),                           // 190: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 191: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 192: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 193: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 194: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 195: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 196: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 197: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 198: waystation.v1.RevokeKeyResponse
-	(*ListKeysRequest)(nil),               // 199: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 200: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 201: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 202: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 203: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 204: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 205: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 206: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 207: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 208: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 209: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 210: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 211: waystation.v1.Setting
-	nil,                                   // 212: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 213: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 214: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 215: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 216: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 217: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 218: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 219: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 220: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 221: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 222: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 223: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 224: google.protobuf.FieldOptions
+	(*GetGroupActivityRequest)(nil),       // 107: waystation.v1.GetGroupActivityRequest
+	(*GetGroupActivityResponse)(nil),      // 108: waystation.v1.GetGroupActivityResponse
+	(*RunningPacket)(nil),                 // 109: waystation.v1.RunningPacket
+	(*TenantActivity)(nil),                // 110: waystation.v1.TenantActivity
+	(*GetPositionRequest)(nil),            // 111: waystation.v1.GetPositionRequest
+	(*GetPositionResponse)(nil),           // 112: waystation.v1.GetPositionResponse
+	(*RetryNowRequest)(nil),               // 113: waystation.v1.RetryNowRequest
+	(*RetryNowResponse)(nil),              // 114: waystation.v1.RetryNowResponse
+	(*PromoteRepositoryRequest)(nil),      // 115: waystation.v1.PromoteRepositoryRequest
+	(*PromoteRepositoryResponse)(nil),     // 116: waystation.v1.PromoteRepositoryResponse
+	(*SeekGroupRequest)(nil),              // 117: waystation.v1.SeekGroupRequest
+	(*SeekGroupResponse)(nil),             // 118: waystation.v1.SeekGroupResponse
+	(*ListRepositoriesRequest)(nil),       // 119: waystation.v1.ListRepositoriesRequest
+	(*ListRepositoriesResponse)(nil),      // 120: waystation.v1.ListRepositoriesResponse
+	(*RepositorySummary)(nil),             // 121: waystation.v1.RepositorySummary
+	(*ListStuckRepositoriesRequest)(nil),  // 122: waystation.v1.ListStuckRepositoriesRequest
+	(*ListStuckRepositoriesResponse)(nil), // 123: waystation.v1.ListStuckRepositoriesResponse
+	(*StuckRepository)(nil),               // 124: waystation.v1.StuckRepository
+	(*CancelPacketRequest)(nil),           // 125: waystation.v1.CancelPacketRequest
+	(*CancelPacketResponse)(nil),          // 126: waystation.v1.CancelPacketResponse
+	(*ErasePacketRequest)(nil),            // 127: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 128: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 129: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 130: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 131: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 132: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 133: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 134: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 135: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 136: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 137: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 138: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 139: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 140: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 141: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 142: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 143: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 144: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 145: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 146: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 147: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 148: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 149: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 150: waystation.v1.ListSchedulesResponse
+	(*CheckSettingsRequest)(nil),          // 151: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 152: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 153: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 154: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 155: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 156: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 157: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 158: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 159: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 160: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 161: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 162: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 163: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 164: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 165: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 166: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 167: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 168: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 169: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 170: waystation.v1.DrainZoneResponse
+	(*UpdateSafety)(nil),                  // 171: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 172: waystation.v1.Event
+	(*Operation)(nil),                     // 173: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 174: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 175: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 176: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 177: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 178: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 179: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 180: waystation.v1.Addresses
+	(*Partition)(nil),                     // 181: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 182: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 183: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 184: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 185: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 186: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 187: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 188: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 189: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 190: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 191: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 192: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 193: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 194: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 195: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 196: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 197: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 198: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 199: waystation.v1.Grant
+	(*Key)(nil),                           // 200: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 201: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 202: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 203: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 204: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 205: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 206: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 207: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 208: waystation.v1.RevokeKeyResponse
+	(*ListKeysRequest)(nil),               // 209: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 210: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 211: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 212: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 213: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 214: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 215: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 216: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 217: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 218: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 219: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 220: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 221: waystation.v1.Setting
+	nil,                                   // 222: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 223: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 224: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 225: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 226: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 227: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 228: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 229: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 230: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 231: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 232: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 233: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 234: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 235: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	212, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	222, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	219, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	219, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	220, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	230, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	230, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	231, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
 	10,  // 7: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 8: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 9: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 10: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 11: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	188, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	198, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 13: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 14: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 15: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -18601,18 +19367,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 18: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 19: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 20: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	213, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	223, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 22: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 23: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 24: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 25: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	220, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	220, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	214, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	231, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	231, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	224, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 29: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 30: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 31: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	220, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	231, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 33: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 34: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 35: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -18623,329 +19389,342 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 40: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 41: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 42: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	220, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	231, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 44: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 45: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 46: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 47: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 48: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	220, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	231, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	81,  // 50: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 51: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	220, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	231, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 53: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	220, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	220, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	231, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	231, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 56: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 57: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	220, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	231, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 59: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 60: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	73,  // 61: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	220, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	220, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	231, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	231, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	72,  // 64: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	220, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	220, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	220, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	220, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	231, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	231, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	231, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	231, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	80,  // 69: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	220, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	220, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	231, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	231, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	78,  // 72: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	220, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	220, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	220, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	220, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	231, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	231, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	231, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	231, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	81,  // 77: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 78: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	220, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	220, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	220, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	231, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	231, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	231, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 82: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	220, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	220, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	231, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	231, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 85: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	219, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	219, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	219, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	219, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	219, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	215, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	219, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	219, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	219, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	219, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	86,  // 96: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
-	88,  // 97: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
-	89,  // 98: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	220, // 99: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	220, // 100: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	219, // 101: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
-	90,  // 102: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
-	91,  // 103: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
-	90,  // 104: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
-	87,  // 105: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
-	94,  // 106: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
-	95,  // 107: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	220, // 108: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	220, // 109: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
-	86,  // 110: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	87,  // 111: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
-	86,  // 112: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	87,  // 113: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
-	100, // 114: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	220, // 115: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
-	87,  // 116: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	220, // 117: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	219, // 118: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	220, // 119: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	219, // 120: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	111, // 121: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	220, // 122: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	114, // 123: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	220, // 124: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	72,  // 125: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	219, // 126: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	219, // 127: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	219, // 128: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	187, // 129: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	119, // 130: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	119, // 131: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	120, // 132: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	119, // 133: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	120, // 134: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	120, // 135: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	119, // 136: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	120, // 137: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 138: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	131, // 139: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	220, // 140: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	220, // 141: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	131, // 142: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	132, // 143: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	131, // 144: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	132, // 145: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	132, // 146: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	86,  // 147: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	119, // 148: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	131, // 149: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	86,  // 150: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	119, // 151: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	131, // 152: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	147, // 153: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	220, // 154: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	220, // 155: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	220, // 156: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	150, // 157: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	220, // 158: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	220, // 159: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	220, // 160: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	151, // 161: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	151, // 162: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	168, // 163: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	171, // 164: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	163, // 165: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	162, // 166: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	154, // 167: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	156, // 168: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	155, // 169: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	220, // 170: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	220, // 171: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	170, // 172: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	169, // 173: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	174, // 174: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	175, // 175: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	180, // 176: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	220, // 177: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	183, // 178: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	216, // 179: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	220, // 180: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	220, // 181: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	186, // 182: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	220, // 183: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	219, // 184: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	189, // 185: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	187, // 186: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	220, // 187: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	220, // 188: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	220, // 189: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	220, // 190: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	220, // 191: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	189, // 192: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	187, // 193: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	219, // 194: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	190, // 195: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	187, // 196: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	219, // 197: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	190, // 198: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	219, // 199: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	219, // 200: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	190, // 201: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	190, // 202: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	190, // 203: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	220, // 204: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	220, // 205: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	220, // 206: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	220, // 207: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	206, // 208: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	220, // 209: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	220, // 210: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 211: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 212: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	208, // 213: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 214: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	218, // 215: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 216: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	217, // 217: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 218: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 219: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 220: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	219, // 221: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	221, // 222: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	222, // 223: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	223, // 224: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	223, // 225: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	224, // 226: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	224, // 227: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	207, // 228: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	207, // 229: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	210, // 230: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	209, // 231: waystation.v1.json:type_name -> waystation.v1.JsonField
-	211, // 232: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 233: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 234: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 235: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 236: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 237: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 238: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 239: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 240: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 241: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 242: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 243: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 244: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 245: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 246: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 247: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 248: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 249: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 250: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 251: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	74,  // 252: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	76,  // 253: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	82,  // 254: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	84,  // 255: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	96,  // 256: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	98,  // 257: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	101, // 258: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	103, // 259: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	92,  // 260: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	105, // 261: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	107, // 262: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	109, // 263: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	112, // 264: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	115, // 265: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	117, // 266: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	121, // 267: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	123, // 268: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	125, // 269: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	127, // 270: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	129, // 271: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	133, // 272: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	135, // 273: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	137, // 274: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	139, // 275: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	141, // 276: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	143, // 277: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	181, // 278: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	184, // 279: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	145, // 280: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	148, // 281: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	152, // 282: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	164, // 283: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	166, // 284: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	157, // 285: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	159, // 286: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	172, // 287: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	176, // 288: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	178, // 289: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	191, // 290: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	193, // 291: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	195, // 292: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	197, // 293: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	199, // 294: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	202, // 295: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	204, // 296: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 297: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 298: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 299: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 300: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 301: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 302: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 303: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 304: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 305: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 306: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 307: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 308: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 309: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 310: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 311: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 312: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 313: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 314: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 315: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	75,  // 316: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	77,  // 317: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	83,  // 318: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	85,  // 319: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	97,  // 320: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	99,  // 321: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	102, // 322: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	104, // 323: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	93,  // 324: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	106, // 325: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	108, // 326: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	110, // 327: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	113, // 328: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	116, // 329: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	118, // 330: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	122, // 331: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	124, // 332: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	126, // 333: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	128, // 334: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	130, // 335: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	134, // 336: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	136, // 337: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	138, // 338: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	140, // 339: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	142, // 340: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	144, // 341: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	182, // 342: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	185, // 343: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	146, // 344: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	149, // 345: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	153, // 346: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	165, // 347: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	167, // 348: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	158, // 349: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	160, // 350: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	173, // 351: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	177, // 352: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	179, // 353: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	192, // 354: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	194, // 355: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	196, // 356: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	198, // 357: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	200, // 358: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	203, // 359: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	205, // 360: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	297, // [297:361] is the sub-list for method output_type
-	233, // [233:297] is the sub-list for method input_type
-	228, // [228:233] is the sub-list for extension type_name
-	222, // [222:228] is the sub-list for extension extendee
-	0,   // [0:222] is the sub-list for field type_name
+	230, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	230, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	230, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	230, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	230, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	225, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	230, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	230, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	230, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	230, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	226, // 96: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	86,  // 97: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
+	88,  // 98: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
+	89,  // 99: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
+	231, // 100: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	231, // 101: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	230, // 102: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	90,  // 103: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
+	91,  // 104: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
+	90,  // 105: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
+	87,  // 106: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
+	94,  // 107: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
+	95,  // 108: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
+	231, // 109: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	231, // 110: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	86,  // 111: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	87,  // 112: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
+	86,  // 113: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	87,  // 114: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
+	100, // 115: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
+	231, // 116: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	87,  // 117: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
+	109, // 118: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
+	110, // 119: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
+	231, // 120: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	230, // 121: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	231, // 122: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	230, // 123: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	231, // 124: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	230, // 125: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	121, // 126: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	231, // 127: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	124, // 128: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	231, // 129: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	72,  // 130: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	230, // 131: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	230, // 132: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	230, // 133: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	197, // 134: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	129, // 135: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	129, // 136: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	130, // 137: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	129, // 138: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	130, // 139: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	130, // 140: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	129, // 141: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	130, // 142: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 143: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	141, // 144: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	231, // 145: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	231, // 146: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	141, // 147: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	142, // 148: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	141, // 149: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	142, // 150: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	142, // 151: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	86,  // 152: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	129, // 153: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	141, // 154: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	86,  // 155: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	129, // 156: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	141, // 157: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	157, // 158: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	231, // 159: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	231, // 160: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	231, // 161: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	160, // 162: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	231, // 163: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	231, // 164: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	231, // 165: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	161, // 166: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	161, // 167: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	178, // 168: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	181, // 169: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	173, // 170: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	172, // 171: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	164, // 172: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	166, // 173: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	165, // 174: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	231, // 175: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	231, // 176: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	180, // 177: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	179, // 178: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	184, // 179: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	185, // 180: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	190, // 181: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	231, // 182: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	193, // 183: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	227, // 184: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	231, // 185: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	231, // 186: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	196, // 187: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	231, // 188: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	230, // 189: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	199, // 190: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	197, // 191: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	231, // 192: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	231, // 193: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	231, // 194: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	231, // 195: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	231, // 196: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	199, // 197: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	197, // 198: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	230, // 199: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	200, // 200: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	197, // 201: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	230, // 202: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	200, // 203: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	230, // 204: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	230, // 205: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	200, // 206: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	200, // 207: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	200, // 208: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	231, // 209: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	231, // 210: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	231, // 211: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	231, // 212: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	216, // 213: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	231, // 214: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	231, // 215: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 216: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 217: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	218, // 218: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 219: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	229, // 220: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 221: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	228, // 222: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 223: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 224: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 225: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	230, // 226: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	232, // 227: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	233, // 228: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	234, // 229: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	234, // 230: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	235, // 231: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	235, // 232: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	217, // 233: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	217, // 234: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	220, // 235: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	219, // 236: waystation.v1.json:type_name -> waystation.v1.JsonField
+	221, // 237: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 238: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 239: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 240: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 241: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 242: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 243: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 244: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 245: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 246: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 247: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 248: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 249: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 250: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 251: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 252: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 253: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 254: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 255: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 256: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	74,  // 257: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	76,  // 258: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	82,  // 259: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	84,  // 260: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	96,  // 261: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	98,  // 262: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	101, // 263: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	103, // 264: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	92,  // 265: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	107, // 266: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	111, // 267: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	105, // 268: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	113, // 269: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	115, // 270: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	117, // 271: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	119, // 272: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	122, // 273: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	125, // 274: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	127, // 275: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	131, // 276: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	133, // 277: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	135, // 278: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	137, // 279: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	139, // 280: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	143, // 281: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	145, // 282: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	147, // 283: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	149, // 284: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	151, // 285: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	153, // 286: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	191, // 287: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	194, // 288: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	155, // 289: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	158, // 290: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	162, // 291: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	174, // 292: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	176, // 293: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	167, // 294: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	169, // 295: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	182, // 296: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	186, // 297: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	188, // 298: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	201, // 299: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	203, // 300: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	205, // 301: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	207, // 302: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	209, // 303: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	212, // 304: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	214, // 305: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 306: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 307: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 308: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 309: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 310: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 311: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 312: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 313: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 314: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 315: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 316: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 317: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 318: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 319: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 320: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 321: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 322: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 323: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 324: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	75,  // 325: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	77,  // 326: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	83,  // 327: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	85,  // 328: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	97,  // 329: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	99,  // 330: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	102, // 331: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	104, // 332: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	93,  // 333: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	108, // 334: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	112, // 335: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	106, // 336: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	114, // 337: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	116, // 338: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	118, // 339: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	120, // 340: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	123, // 341: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	126, // 342: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	128, // 343: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	132, // 344: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	134, // 345: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	136, // 346: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	138, // 347: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	140, // 348: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	144, // 349: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	146, // 350: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	148, // 351: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	150, // 352: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	152, // 353: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	154, // 354: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	192, // 355: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	195, // 356: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	156, // 357: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	159, // 358: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	163, // 359: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	175, // 360: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	177, // 361: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	168, // 362: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	170, // 363: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	183, // 364: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	187, // 365: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	189, // 366: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	202, // 367: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	204, // 368: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	206, // 369: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	208, // 370: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	210, // 371: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	213, // 372: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	215, // 373: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	306, // [306:374] is the sub-list for method output_type
+	238, // [238:306] is the sub-list for method input_type
+	233, // [233:238] is the sub-list for extension type_name
+	227, // [227:233] is the sub-list for extension extendee
+	0,   // [0:227] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -18960,24 +19739,24 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[80].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[85].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[95].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[110].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[132].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[120].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[142].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[141].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[159].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[177].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[178].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[202].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[151].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[169].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[187].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[188].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[212].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   210,
+			NumMessages:   221,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -50,7 +50,11 @@ const (
 	Waystation_DeleteGroup_FullMethodName           = "/waystation.v1.Waystation/DeleteGroup"
 	Waystation_ListGroups_FullMethodName            = "/waystation.v1.Waystation/ListGroups"
 	Waystation_GetGroupHistory_FullMethodName       = "/waystation.v1.Waystation/GetGroupHistory"
+	Waystation_GetGroupActivity_FullMethodName      = "/waystation.v1.Waystation/GetGroupActivity"
+	Waystation_GetPosition_FullMethodName           = "/waystation.v1.Waystation/GetPosition"
 	Waystation_PurgeGroup_FullMethodName            = "/waystation.v1.Waystation/PurgeGroup"
+	Waystation_RetryNow_FullMethodName              = "/waystation.v1.Waystation/RetryNow"
+	Waystation_PromoteRepository_FullMethodName     = "/waystation.v1.Waystation/PromoteRepository"
 	Waystation_SeekGroup_FullMethodName             = "/waystation.v1.Waystation/SeekGroup"
 	Waystation_ListRepositories_FullMethodName      = "/waystation.v1.Waystation/ListRepositories"
 	Waystation_ListStuckRepositories_FullMethodName = "/waystation.v1.Waystation/ListStuckRepositories"
@@ -180,9 +184,19 @@ type WaystationClient interface {
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
 	// GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast of its demand.
 	GetGroupHistory(ctx context.Context, in *GetGroupHistoryRequest, opts ...grpc.CallOption) (*GetGroupHistoryResponse, error)
+	// GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and wait most.
+	GetGroupActivity(ctx context.Context, in *GetGroupActivityRequest, opts ...grpc.CallOption) (*GetGroupActivityResponse, error)
+	// GetPosition estimates how many of a group's packets are ahead of a waiting packet, and for how long.
+	GetPosition(ctx context.Context, in *GetPositionRequest, opts ...grpc.CallOption) (*GetPositionResponse, error)
 	// PurgeGroup counts the packets that wait for a group, or removes those that an earlier call has
 	// counted. It returns once every partition has stored the request; the work follows.
 	PurgeGroup(ctx context.Context, in *PurgeGroupRequest, opts ...grpc.CallOption) (*PurgeGroupResponse, error)
+	// RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of all the
+	// group's repositories. It does not end a hold or a pause.
+	RetryNow(ctx context.Context, in *RetryNowRequest, opts ...grpc.CallOption) (*RetryNowResponse, error)
+	// PromoteRepository makes a repository the next that a worker of the group gets, until the packets that wait now
+	// are finished. The order of its packets stays, and so does a back-off or delay.
+	PromoteRepository(ctx context.Context, in *PromoteRepositoryRequest, opts ...grpc.CallOption) (*PromoteRepositoryResponse, error)
 	// SeekGroup makes a group continue with the stored packets that were accepted at or after a time.
 	// It returns once every partition has stored the request; the work follows.
 	SeekGroup(ctx context.Context, in *SeekGroupRequest, opts ...grpc.CallOption) (*SeekGroupResponse, error)
@@ -567,10 +581,50 @@ func (c *waystationClient) GetGroupHistory(ctx context.Context, in *GetGroupHist
 	return out, nil
 }
 
+func (c *waystationClient) GetGroupActivity(ctx context.Context, in *GetGroupActivityRequest, opts ...grpc.CallOption) (*GetGroupActivityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetGroupActivityResponse)
+	err := c.cc.Invoke(ctx, Waystation_GetGroupActivity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) GetPosition(ctx context.Context, in *GetPositionRequest, opts ...grpc.CallOption) (*GetPositionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetPositionResponse)
+	err := c.cc.Invoke(ctx, Waystation_GetPosition_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waystationClient) PurgeGroup(ctx context.Context, in *PurgeGroupRequest, opts ...grpc.CallOption) (*PurgeGroupResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PurgeGroupResponse)
 	err := c.cc.Invoke(ctx, Waystation_PurgeGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) RetryNow(ctx context.Context, in *RetryNowRequest, opts ...grpc.CallOption) (*RetryNowResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetryNowResponse)
+	err := c.cc.Invoke(ctx, Waystation_RetryNow_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) PromoteRepository(ctx context.Context, in *PromoteRepositoryRequest, opts ...grpc.CallOption) (*PromoteRepositoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PromoteRepositoryResponse)
+	err := c.cc.Invoke(ctx, Waystation_PromoteRepository_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1028,9 +1082,19 @@ type WaystationServer interface {
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
 	// GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast of its demand.
 	GetGroupHistory(context.Context, *GetGroupHistoryRequest) (*GetGroupHistoryResponse, error)
+	// GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and wait most.
+	GetGroupActivity(context.Context, *GetGroupActivityRequest) (*GetGroupActivityResponse, error)
+	// GetPosition estimates how many of a group's packets are ahead of a waiting packet, and for how long.
+	GetPosition(context.Context, *GetPositionRequest) (*GetPositionResponse, error)
 	// PurgeGroup counts the packets that wait for a group, or removes those that an earlier call has
 	// counted. It returns once every partition has stored the request; the work follows.
 	PurgeGroup(context.Context, *PurgeGroupRequest) (*PurgeGroupResponse, error)
+	// RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of all the
+	// group's repositories. It does not end a hold or a pause.
+	RetryNow(context.Context, *RetryNowRequest) (*RetryNowResponse, error)
+	// PromoteRepository makes a repository the next that a worker of the group gets, until the packets that wait now
+	// are finished. The order of its packets stays, and so does a back-off or delay.
+	PromoteRepository(context.Context, *PromoteRepositoryRequest) (*PromoteRepositoryResponse, error)
 	// SeekGroup makes a group continue with the stored packets that were accepted at or after a time.
 	// It returns once every partition has stored the request; the work follows.
 	SeekGroup(context.Context, *SeekGroupRequest) (*SeekGroupResponse, error)
@@ -1213,8 +1277,20 @@ func (UnimplementedWaystationServer) ListGroups(context.Context, *ListGroupsRequ
 func (UnimplementedWaystationServer) GetGroupHistory(context.Context, *GetGroupHistoryRequest) (*GetGroupHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetGroupHistory not implemented")
 }
+func (UnimplementedWaystationServer) GetGroupActivity(context.Context, *GetGroupActivityRequest) (*GetGroupActivityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetGroupActivity not implemented")
+}
+func (UnimplementedWaystationServer) GetPosition(context.Context, *GetPositionRequest) (*GetPositionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetPosition not implemented")
+}
 func (UnimplementedWaystationServer) PurgeGroup(context.Context, *PurgeGroupRequest) (*PurgeGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgeGroup not implemented")
+}
+func (UnimplementedWaystationServer) RetryNow(context.Context, *RetryNowRequest) (*RetryNowResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetryNow not implemented")
+}
+func (UnimplementedWaystationServer) PromoteRepository(context.Context, *PromoteRepositoryRequest) (*PromoteRepositoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PromoteRepository not implemented")
 }
 func (UnimplementedWaystationServer) SeekGroup(context.Context, *SeekGroupRequest) (*SeekGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SeekGroup not implemented")
@@ -1824,6 +1900,42 @@ func _Waystation_GetGroupHistory_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waystation_GetGroupActivity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetGroupActivityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).GetGroupActivity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_GetGroupActivity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).GetGroupActivity(ctx, req.(*GetGroupActivityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_GetPosition_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetPositionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).GetPosition(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_GetPosition_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).GetPosition(ctx, req.(*GetPositionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waystation_PurgeGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PurgeGroupRequest)
 	if err := dec(in); err != nil {
@@ -1838,6 +1950,42 @@ func _Waystation_PurgeGroup_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(WaystationServer).PurgeGroup(ctx, req.(*PurgeGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_RetryNow_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetryNowRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).RetryNow(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_RetryNow_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).RetryNow(ctx, req.(*RetryNowRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_PromoteRepository_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PromoteRepositoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).PromoteRepository(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_PromoteRepository_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).PromoteRepository(ctx, req.(*PromoteRepositoryRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2577,8 +2725,24 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Waystation_GetGroupHistory_Handler,
 		},
 		{
+			MethodName: "GetGroupActivity",
+			Handler:    _Waystation_GetGroupActivity_Handler,
+		},
+		{
+			MethodName: "GetPosition",
+			Handler:    _Waystation_GetPosition_Handler,
+		},
+		{
 			MethodName: "PurgeGroup",
 			Handler:    _Waystation_PurgeGroup_Handler,
+		},
+		{
+			MethodName: "RetryNow",
+			Handler:    _Waystation_RetryNow_Handler,
+		},
+		{
+			MethodName: "PromoteRepository",
+			Handler:    _Waystation_PromoteRepository_Handler,
 		},
 		{
 			MethodName: "SeekGroup",

@@ -17,7 +17,10 @@ import (
 
 // CancelPacket withdraws a packet from one group, or from all groups that have not settled it.
 func (a *Admin) CancelPacket(ctx context.Context, q *waystationv1.CancelPacketRequest) (*waystationv1.CancelPacketResponse, error) {
-	w := withdrawal{}
+	w := withdrawal{chain: q.GetChain()}
+	if w.chain && q.GetGroup() != "" {
+		return nil, refuse.Invalid("chain", "cancels the steps in all groups: leave out group")
+	}
 	if q.GetGroup() != "" {
 		var err error
 		if w.group, err = scope.Group(ctx, q.GetGroup()); err != nil {
@@ -29,7 +32,7 @@ func (a *Admin) CancelPacket(ctx context.Context, q *waystationv1.CancelPacketRe
 		if err != nil {
 			return nil, err
 		}
-		resp := &waystationv1.CancelPacketResponse{Sequence: x.GetSequence(), Cancelled: x.GetCancelled(), Groups: x.GetGroups(), Leased: x.GetLeased()}
+		resp := &waystationv1.CancelPacketResponse{Sequence: x.GetSequence(), Cancelled: x.GetCancelled(), Groups: x.GetGroups(), Leased: x.GetLeased(), Steps: x.GetSteps()}
 		if repo != q.GetRepoId() {
 			resp.UnorderedRepoId = repo
 		}
@@ -41,6 +44,7 @@ func (a *Admin) CancelPacket(ctx context.Context, q *waystationv1.CancelPacketRe
 type withdrawal struct {
 	erase     bool
 	forgotten bool   // if true, the packet is erased even if its id is no longer remembered
+	chain     bool   // if true, the packet's later steps are cancelled too
 	group     string // if set, the packet is cancelled only in the group with this stored name
 }
 
@@ -65,12 +69,15 @@ func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName
 		return nil, 0, err
 	}
 	level, what := w.feature()
+	if w.chain { // all nodes must know the field, but the cluster's level need not rise
+		level, what = meta.FeatureTenants, "cancelling a chain"
+	}
 	if err := checkSupport(a.Meta.View(), level, what); err != nil { // a leader with an older version lacks the call, or ignores the group
 		return nil, 0, err
 	}
 	q := &peerv1.CancelRequest{
 		Repo: []byte(namespace.FromContext(ctx).ID.Qualify(repo)), Sequence: uint64(name.Seq), PacketId: name.ID, OrSequence: name.OrSequence,
-		Erase: w.erase, Group: []byte(w.group), Forgotten: w.forgotten,
+		Erase: w.erase, Group: []byte(w.group), Forgotten: w.forgotten, Chain: w.chain,
 	}
 	p, resp := a.router.PartitionOf(ctx, repo), &peerv1.CancelResponse{}
 	local, err := a.router.CallLeader(ctx, p, peerv1.Peer_Cancel_FullMethodName, q, resp)
@@ -123,6 +130,8 @@ func (a *Admin) withdrawLocally(ctx context.Context, q *peerv1.CancelRequest) (*
 		return a.queries.EraseForgotten(ctx, repo, name.ID)
 	case w.erase:
 		return a.queries.Erase(ctx, repo, name)
+	case q.GetChain():
+		return a.queries.CancelChain(ctx, repo, name)
 	case w.group != "":
 		return a.queries.CancelIn(ctx, group, repo, name)
 	}

@@ -3,8 +3,8 @@ package admin
 import (
 	"context"
 
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/node/internal/admin/groupcontrol"
 	"github.com/waystation/waystation/node/internal/route/scope"
 )
@@ -14,12 +14,29 @@ func (a *Admin) newGroupControl() *groupcontrol.Control {
 	c := groupcontrol.Config{
 		Cluster: a.Member.Membership().Cluster.String(), CallLeader: a.router.CallLeader, Group: a.GroupID, NowMs: a.Clock.NowMs,
 		FeatureLevel: func() uint32 { return a.Meta.View().Cluster.FeatureLevel },
-		RequireLevel: func(ctx context.Context, what string) error { return a.requireLevel(ctx, meta.FeatureManaged, what) },
+		RequireLevel: a.requireLevel, Repository: a.locateRepository,
+		CheckSupport: func(level uint32, what string) error { return checkSupport(a.Meta.View(), level, what) },
+		DoneRate: func(id repository.GroupID) float64 {
+			r, _ := a.flows.Rates(id)
+			return r.Stable.Done + r.Variant.Done
+		},
 	}
 	for _, p := range a.Relay.Partitions() {
 		c.Partitions = append(c.Partitions, p)
 	}
 	return groupcontrol.New(c)
+}
+
+// locateRepository returns the stored name and the partition for any spelling of a plain name.
+func (a *Admin) locateRepository(ctx context.Context, plain string) (stored string, p repository.PartitionID, err error) {
+	if err := refuse.CheckPlainRepository(plain); err != nil {
+		return "", 0, err
+	}
+	if plain, err = a.spellings.Resolve(ctx, plain); err != nil {
+		return "", 0, err
+	}
+	stored, err = scope.Repository(ctx, plain)
+	return stored, a.router.PartitionOf(ctx, plain), err
 }
 
 // GroupID returns the id of the named group in the namespace of ctx.

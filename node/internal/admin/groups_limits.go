@@ -28,7 +28,9 @@ func (u *settingsUpdate) period(field, limitField string, givenLimit *uint32, gi
 // The method newest checks newest_by, and the settings debounce and stop_superseded. Clearing a setting also clears its dependent settings.
 func (u *settingsUpdate) newest(c *repository.GroupConfig) {
 	s := u.s
-	u.checkNewestBy()
+	if by := s.GetNewestBy(); by != "" && by != "repo" && by != "kind" {
+		u.checkMetadataName("newest_by", by, "repo, kind", "meta:branch")
+	}
 	if c.NewestBy == "" && s.Debounce == nil {
 		c.DebounceMs = 0
 	}
@@ -53,14 +55,12 @@ func (u *settingsUpdate) newest(c *repository.GroupConfig) {
 	}
 }
 
-func (u *settingsUpdate) checkNewestBy() {
-	by := u.s.GetNewestBy()
-	name, isMeta := strings.CutPrefix(by, "meta:")
-	switch {
-	case by == "", by == "repo", by == "kind":
+// checkMetadataName checks a setting of the form meta:NAME. others lists the setting's other values for the message.
+func (u *settingsUpdate) checkMetadataName(field, value, others, example string) {
+	switch name, isMeta := strings.CutPrefix(value, "meta:"); {
 	case !isMeta:
-		u.refuse("newest_by", "%.80q: want repo, kind, or meta: and a name in the packets' metadata, such as meta:branch", by)
+		u.refuse(field, "%.80q: want %s, or meta: and a name in the packets' metadata, such as %s", value, others, example)
 	case name == "" || name != strings.TrimSpace(name):
-		u.refuse("newest_by", "%.80q: want a name directly after meta:, such as meta:branch", by)
+		u.refuse(field, "%.80q: want a name directly after meta:, such as %s", value, example)
 	}
 }

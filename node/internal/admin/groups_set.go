@@ -162,6 +162,10 @@ func groupSettingsOf(c *repository.GroupConfig) *waystationv1.GroupSettings {
 	for _, x := range c.KindTTLs {
 		s.KindResultTtl[x.Kind] = msToProto(x.TTLMs)
 	}
+	s.TenantWeight = map[string]uint32{}
+	for _, x := range c.TenantWeights {
+		s.TenantWeight[x.Tenant] = uint32(x.Weight)
+	}
 	variantToProto(&c.Variant, s)
 	return s
 }

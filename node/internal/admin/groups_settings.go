@@ -35,6 +35,7 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	x.newest(c)
 	x.workerRate(c)
 	x.kindTTLs(c)
+	x.tenants(c)
 	x.variant(c)
 	x.checkConsistency(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {

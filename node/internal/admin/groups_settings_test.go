@@ -89,7 +89,7 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 		"order_policy":"park","time_to_live":"8s","strategy":"sticky","rate_limit":100,"worker_rate":16,"worker_rate_min":15,"result_ttl":"20s",
 		"kind_result_ttl":{"k":"21s","l":"22s"},"variant":"v","variant_share":31,"variant_match":"a=b","variant_max_failures":33,"variant_stopped":"why",
 		"repos":["a/*","!a/x"],"kinds":["k"],"paused":true,"newest_by":"meta:b","debounce":"1s","debounce_max":"2s","stop_superseded":true,
-		"rate_period":"2s","budget":55,"budget_period":"56s","max_in_flight":57`)
+		"rate_period":"2s","budget":55,"budget_period":"56s","max_in_flight":57,"fair_by":"owner","tenant_weight":{"a":61,"b":62}`)
 	fields := want.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		testkit.Equal(t, "the test sets "+fields.Get(i).TextName(), want.ProtoReflect().Has(fields.Get(i)), true)

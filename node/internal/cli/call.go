@@ -172,7 +172,12 @@ func runResult(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return classifyClientError(err)
 	}
-	return f.showResult(x)
+	if err = f.showResult(x); x.State == client.ResultPending && !cmd.JSON() {
+		if text := positionText(limited, cmd, *group, x.RepoID, x.Sequence); text != "" {
+			return fmt.Errorf("%w: %s", err, text)
+		}
+	}
+	return err
 }
 
 // showResult prints a worker's result unchanged. It fails if the packet is dead, cancelled, superseded

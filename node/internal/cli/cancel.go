@@ -13,7 +13,11 @@ import (
 
 func runCancel(ctx context.Context, cmd *command.Invocation) error {
 	group := cmd.String("group", "", "withdraw the packet only from `GROUP` (default: from all groups)")
+	chain := cmd.Bool("chain", false, "also withdraw the next packets that descend from this one, even if it is finished")
 	p, err := parsePacketOperands(cmd, "")
+	if err == nil && *chain {
+		err = requireSupport(ctx, cmd, command.LevelTenants, "--chain")
+	}
 	if err != nil {
 		return err
 	}
@@ -25,9 +29,14 @@ func runCancel(ctx context.Context, cmd *command.Invocation) error {
 			return err
 		}
 	}
-	x, err := cmd.Node.CancelPacket(ctx, &waystationv1.CancelPacketRequest{RepoId: p.repo, PacketId: p.id, Sequence: p.sequence, OrSequence: p.orSequence(), Group: *group})
+	x, err := cmd.Node.CancelPacket(ctx, &waystationv1.CancelPacketRequest{
+		RepoId: p.repo, PacketId: p.id, Sequence: p.sequence, OrSequence: p.orSequence(), Group: *group, Chain: *chain,
+	})
 	if err != nil {
 		return err
+	}
+	if *chain && !x.GetCancelled() && !cmd.JSON() {
+		return fmt.Errorf("cancel: no step of the chain of packet %d waits any more: the chain is finished, or was cancelled earlier", x.GetSequence())
 	}
 	return showCancellation(cmd, p.repo, *group, x)
 }
@@ -53,7 +62,11 @@ func showCancellation(cmd *command.Invocation, repo, group string, x *waystation
 	if groups := x.GetGroups(); len(groups) > 0 {
 		text = " for " + strings.Join(groups, ", ")
 	}
-	fmt.Fprintf(cmd.Out, "cancelled packet %d of %s%s\n", x.GetSequence(), command.Printable(repo), text)
+	what := fmt.Sprint("packet ", x.GetSequence())
+	if steps := x.GetSteps(); len(steps) > 0 {
+		what = fmt.Sprintf("%s in the chain of packet %d", command.CountOf(uint64(len(steps)), "later step"), x.GetSequence())
+	}
+	fmt.Fprintf(cmd.Out, "cancelled %s of %s%s\n", what, command.Printable(repo), text)
 	if leased := x.GetLeased(); len(leased) > 0 {
 		fmt.Fprintf(cmd.Out, "it was in flight in %s: the worker lost its lease, but may already have processed it\n", strings.Join(leased, ", "))
 	}

@@ -54,6 +54,8 @@ func commands() []command.Command {
 		{Name: "call", Heading: headingPackets, Args: "--repo REPO --group GROUP [FILE|-]", Summary: "send a packet and print the result that a group's worker returns", Run: runCall},
 		{Name: "result", Heading: headingPackets, Args: "REPO PACKET --group GROUP", Summary: "print the result that a group's worker returned for a packet", Run: runResult},
 		{Name: "cancel", Heading: headingPackets, Args: "REPO PACKET", Summary: "withdraw a packet that waits or is in flight", Run: runCancel},
+		{Name: "retry", Heading: headingPackets, Args: "(REPO | --all) --group GROUP", Summary: "end the back-off, delay or debounce of a repository's next packet now", Run: runRetry},
+		{Name: "promote", Heading: headingPackets, Args: "REPO --group GROUP", Summary: "make a repository the next that a worker gets", Run: runPromote},
 		{Name: "status", Heading: headingCluster, Args: "", Summary: "show the cluster and its partitions", Run: runStatus},
 		{Name: "findings", Heading: headingCluster, Args: "", Summary: "list what needs attention, with reasons and remedies", Run: runFindings},
 		{Name: "repo", Heading: headingPackets, Args: "REPO", Summary: "show a repository's head, backlog and cursors", Run: runRepo},

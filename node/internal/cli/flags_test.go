@@ -78,6 +78,7 @@ var placeholders = map[string][]string{
 	"HEADER":        {"stringArray"},
 	"KEY=VALUE":     {"string", "stringArray", "stringToString"},
 	"KIND=DURATION": {"stringToString"},
+	"TENANT=N":      {"stringToString"},
 	"NAME=PERCENT":  {"string"},
 }
 

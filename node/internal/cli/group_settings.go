@@ -49,6 +49,9 @@ func groupFlags(fs *pflag.FlagSet, creating bool) (settings func() (*waystationv
 // checkSettingsKnown returns an error if an older node has ignored one of the given settings.
 func checkSettingsKnown(given *waystationv1.GroupSettings, g *waystationv1.Group) error {
 	s, ignored := setting.Ignored(given, g.GetSettings())
+	if len(given.GetTenantWeight()) > 0 && g.GetSettings() != nil && g.GetSettings().FairBy == nil { // an empty map would not show that
+		s, ignored = setting.Find(given, "tenant_weight")
+	}
 	if !ignored {
 		return checkFilterKnown(given, g)
 	}
@@ -113,7 +116,7 @@ func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 			row(x.GetRateLimit() == 0, "none")
 		case "budget":
 			row(x.GetBudget() > 0, "%s", s.Rate(x))
-		case "max_in_flight", "newest_by", "debounce", "debounce_max":
+		case "max_in_flight", "fair_by", "newest_by", "debounce", "debounce_max":
 			row(!s.IsZero(x), "%s", s.Format(s.In(x)))
 		case "stop_superseded":
 			row(x.GetStopSuperseded(), "yes")
@@ -122,6 +125,10 @@ func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 		case "kind_result_ttl":
 			for _, kind := range slices.Sorted(maps.Keys(x.GetKindResultTtl())) {
 				fmt.Fprintf(w, "%s %s\t%v\n", s.GetLabel(), command.Printable(kind), x.GetKindResultTtl()[kind].AsDuration())
+			}
+		case "tenant_weight":
+			for _, tenant := range slices.Sorted(maps.Keys(x.GetTenantWeight())) {
+				fmt.Fprintf(w, "%s %s\t%d\n", s.GetLabel(), command.Printable(tenant), x.GetTenantWeight()[tenant])
 			}
 		case "variant":
 			row(x.GetVariant() != "", "%s, %s of the repositories", x.GetVariant(), apijson.Percent(x.GetVariantShare()))

@@ -24,7 +24,12 @@ func runRepo(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	return cmd.PrintTable(resp, func(w io.Writer) { printRepo(ctx, w, resp) })
+	return cmd.PrintTable(resp, func(w io.Writer) {
+		printRepo(ctx, w, resp)
+		for _, line := range positionsOf(ctx, cmd, resp) {
+			fmt.Fprintln(w, line)
+		}
+	})
 }
 
 func printRepo(ctx context.Context, w io.Writer, resp *waystationv1.GetRepositoryResponse) {

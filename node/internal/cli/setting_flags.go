@@ -91,8 +91,10 @@ func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Messag
 	if pairs, err := fs.GetStringToString(s.FlagName()); err == nil {
 		for key, text := range pairs {
 			v, err := s.Parse(text)
-			if err != nil {
+			if err != nil && s.Type == setting.Duration {
 				return fmt.Errorf("%s=%s: want a duration such as 90s, 1h30m or 7d", key, text)
+			} else if err != nil {
+				return fmt.Errorf("%s=%s: %w", key, text, err)
 			}
 			m.Mutable(s.Field).Map().Set(protoreflect.ValueOfString(key).MapKey(), v)
 		}

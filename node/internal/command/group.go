@@ -45,3 +45,6 @@ func GroupCommandLine(ctx context.Context, verb, group, flags string) string {
 
 // LevelCostly is the feature level that adds group holds, live output, next packets and `cancel --group`.
 const LevelCostly = 11
+
+// LevelTenants is the feature level that adds tenants, `retry`, `promote` and `cancel --chain`.
+const LevelTenants = 15

@@ -94,6 +94,9 @@ func (h *Handler) erase(w http.ResponseWriter, r *http.Request, p requestParams)
 	if p.query.Has("group") {
 		return refuse.Invalid("group", "is only for a cancel, because an erase removes the packet from all groups: leave out group or erase")
 	}
+	if p.query.Has("chain") {
+		return refuse.Invalid("chain", "is only for a cancel: erase each step by its sequence")
+	}
 	return h.serveCall(w, r, p)
 }
 

@@ -120,7 +120,7 @@ func (h *Handler) consoleSession(w http.ResponseWriter, r *http.Request, _ reque
 	caller := access.FromContext(r.Context())
 	out := &waystationv1.ConsoleSession{
 		Allow: caller.Permissions().Names(), KeysRequired: h.cfg.Gate.Required(),
-		Cluster: h.cfg.Cluster, Node: h.cfg.Node, Version: config.Version(), Now: timestamppb.Now(),
+		Cluster: h.cfg.Cluster, Node: h.cfg.Node, Version: config.Version(), Now: timestamppb.Now(), TraceUrl: h.cfg.TraceURL,
 	}
 	if k := caller.Key(); k != nil {
 		out.Key, out.Namespace, out.Repos, out.Groups = k.Name, k.Namespace.Name, k.Stored.GetGrant().GetRepos(), k.Stored.GetGrant().GetGroups()

@@ -47,6 +47,8 @@ type Config struct {
 	Console console.Files
 	// Cluster and Node are the names that the console shows.
 	Cluster, Node string
+	// TraceURL is where the console links a packet's trace.
+	TraceURL string
 	// Advertise is the node's public address. A web page may make changes without a key if its host is in Advertise, Listen or TrustedOrigins.
 	Advertise      string
 	TrustedOrigins []string

@@ -100,6 +100,7 @@ func (c *keyedCluster) forwardEveryKind() {
 		}},
 		{`"grant":{"allow":["publish","read"],"repos":["r"]}`, [][2]string{
 			{"Call", `{"packet":{"repo_id":"r"},"group":"ci","wait_ms":300}`}, {"ListDeadLetters", `{"group":"ci","repo_id":"r"}`},
+			{"GetPosition", `{"group":"ci","repo_id":"r"}`},
 		}},
 		{grantMonitor, [][2]string{{"GetRepository", repo}, {"ListRepositories", ""}, {"ListGroups", `{"counts":true}`}, {"ListWorkers", ""}}},
 		{grantAdmin, [][2]string{
@@ -109,6 +110,8 @@ func (c *keyedCluster) forwardEveryKind() {
 			{"RedriveDeadLetters", `{"group":"ci"}`},
 			{"DiscardDeadLetters", `{"group":"ci"}`},
 			{"PurgeGroup", `{"group":"ci"}`},
+			{"RetryNow", `{"group":"ci","all":true}`},
+			{"PromoteRepository", `{"group":"ci","repo_id":"r"}`},
 		}},
 	} {
 		h := c.acme.create(fmt.Sprint("kind", i), calls.grant)

@@ -37,6 +37,8 @@ func changesOfATeam(mark string) []auditedChange {
 		{"UpdateGroup", `{"name":"g","settings":{"lease":"9s"}}`, "POST /v1/groups/g", `{"lease":"9s"}`, `{"name":"g","settings":{"lease":"9s"}}`, "ok"},
 		{"UpdateGroup", `{"name":"g","settings":{"paused":true}}`, "POST /v1/groups/g/pause", "", `{"name":"g","settings":{"paused":true}}`, "ok"},
 		{"SeekGroup", `{"group":"g","ago":"0s"}`, "POST /v1/groups/g/seek", `{"to":"now"}`, `{"group":"g","ago":"0s"}`, "ok"},
+		{"RetryNow", `{"group":"g","all":true}`, "POST /v1/groups/g/retry", `{"all":true}`, `{"group":"g","all":true}`, "ok"},
+		{"PromoteRepository", `{"group":"g","repo_id":"a"}`, "POST /v1/groups/g/promote", `{"repo_id":"a"}`, `{"group":"g","repo_id":"a"}`, "ok"},
 		{"DeleteGroup", `{"name":"g"}`, "DELETE /v1/groups/g", "", `{"name":"g"}`, "ok"},
 		{"RedriveDeadLetters", `{"group":"ci","repo_id":"a"}`, "POST /v1/groups/ci/dead/redrive", `{"repo_id":"a"}`, `{"group":"ci","repo_id":"a"}`, `{"redriven":"1"}`},
 		{"DiscardDeadLetters", `{"group":"ci","repo_id":"b"}`, "POST /v1/groups/ci/dead/discard", `{"repo_id":"b"}`, `{"group":"ci","repo_id":"b"}`, `{"discarded":"1"}`},

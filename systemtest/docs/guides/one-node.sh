@@ -51,6 +51,13 @@ expect zones-preference 'zone a, then b' 'no zone is preferred'
 new_namespace budgets
 expect budgets '^acme/api 1'
 
+new_namespace tenants
+expect tenants 'weight of acme +3' '^acme/api 1'
+
+new_namespace retry
+waystation group create reviewers
+expect retry-promote 'ended 1 delay' 'promoted: acme/api'
+
 new_namespace cancel
 waystation group create reviewers
 expect cancel-delayed cancelled

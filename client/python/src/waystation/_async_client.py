@@ -97,9 +97,11 @@ class AsyncClient(AsyncWorkMethods):
             submit(follower.close())
         yield event
 
-    async def cancel(self, repo: str, packet: int | str, *, group: str | None = None) -> CancelPacketResponse:
-        """Withdraw a packet from `group`, or from all groups if no group is given."""
-        return await self.admin.cancel_packet(repo, packet, group=group)
+    async def cancel(
+        self, repo: str, packet: int | str, *, group: str | None = None, chain: bool = False
+    ) -> CancelPacketResponse:
+        """Withdraw a packet from `group`, or from all groups if no group is given. `chain` adds its later steps."""
+        return await self.admin.cancel_packet(repo, packet, group=group, chain=chain or None)
 
     async def dead_letters(
         self,

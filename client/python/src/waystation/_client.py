@@ -126,9 +126,14 @@ class Client(WorkMethods):
             submit(follower.close())
         yield event
 
-    def cancel(self, repo: str, packet: int | str, *, group: str | None = None) -> CancelPacketResponse:
-        """Withdraw a packet from `group` (default: all groups). Raises TooLateError if it is already settled."""
-        return self.admin.cancel_packet(repo, packet, group=group)
+    def cancel(
+        self, repo: str, packet: int | str, *, group: str | None = None, chain: bool = False
+    ) -> CancelPacketResponse:
+        """Withdraw a packet from `group` (default: all groups). Raises TooLateError if it is already settled.
+
+        With `chain`, the next packets that descend from it are withdrawn too.
+        """
+        return self.admin.cancel_packet(repo, packet, group=group, chain=chain or None)
 
     def dead_letters(
         self,

@@ -522,6 +522,12 @@ class CreateGroupResponse(TypedDict):
     """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
     """MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit."""
+    fair_by: NotRequired[str]
+    """FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting packets
+    get equal shares of the deliveries. If this setting is empty, repositories take turns."""
+    tenant_weight: NotRequired[dict[str, int]]
+    """TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+    removes a tenant from the list. Tenants that are not in the map stay unchanged."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -706,6 +712,12 @@ class UpdateGroupResponse(TypedDict):
     """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
     """MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit."""
+    fair_by: NotRequired[str]
+    """FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting packets
+    get equal shares of the deliveries. If this setting is empty, repositories take turns."""
+    tenant_weight: NotRequired[dict[str, int]]
+    """TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+    removes a tenant from the list. Tenants that are not in the map stay unchanged."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -823,6 +835,12 @@ class Group(TypedDict):
     """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
     max_in_flight: NotRequired[int]
     """MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit."""
+    fair_by: NotRequired[str]
+    """FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting packets
+    get equal shares of the deliveries. If this setting is empty, repositories take turns."""
+    tenant_weight: NotRequired[dict[str, int]]
+    """TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+    removes a tenant from the list. Tenants that are not in the map stay unchanged."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -866,6 +884,55 @@ class ForecastMinute(TypedDict):
     demand: float
 
 
+class GetGroupActivityResponse(TypedDict):
+    """An object of the API."""
+    running: list[RunningPacket]
+    """Running has the first unsettled packet of up to 100 leases, oldest first. RunningCount counts all leases."""
+    running_count: int
+    tenants: list[TenantActivity]
+    """Tenants has the 10 tenants with the most leases, and the 10 others with the most waiting repositories. It
+    is empty unless the group has fair_by."""
+    capped: bool
+    """Capped is true if a partition has more than 500 leases or 5,000 waiting repositories. It has then read
+    only that many, so both lists may lack entries, and the tenants' counts may be too low."""
+    unanswered: NotRequired[list[int]]
+    """Unanswered lists the partitions whose packets are missing."""
+
+
+class RunningPacket(TypedDict):
+    """An object of the API."""
+    repo_id: str
+    sequence: int
+    worker: str
+    since: NotRequired[datetime]
+    """Since is when the lease began."""
+    tenant: NotRequired[str]
+
+
+class TenantActivity(TypedDict):
+    """An object of the API."""
+    name: str
+    """Name is empty for the repositories that name no tenant."""
+    weight: int
+    running: int
+    """Running counts the tenant's leases. Waiting counts its repositories and unordered packets that wait for a
+    worker."""
+    waiting: int
+
+
+class GetPositionResponse(TypedDict):
+    """An object of the API."""
+    queued: bool
+    """Queued is false if the packet does not wait for its turn. It is then finished, held by a worker, delayed,
+    or behind a back-off or a dead letter."""
+    ahead: int
+    at_least: bool
+    """AtLeast is true if a partition did not answer, or has more than 10,000 waiting repositories."""
+    wait: NotRequired[float]
+    """Wait is how long the packets ahead take at the last minute's speed. It is absent if no packet was done in
+    that minute."""
+
+
 class PurgeGroupResponse(TypedDict):
     """An object of the API."""
     group: str
@@ -878,6 +945,20 @@ class PurgeGroupResponse(TypedDict):
     mark: str
     """Mark identifies the moment of the count."""
     purged: bool
+
+
+class RetryNowResponse(TypedDict):
+    """RetryNowResponse counts the repositories whose next packet no longer waits, by what the packet waited
+    for."""
+    backoffs: int
+    delays: int
+    debounces: int
+
+
+class PromoteRepositoryResponse(TypedDict):
+    """An object of the API."""
+    promoted: bool
+    """Promoted is false if no packet of the repository waits for the group."""
 
 
 class SeekGroupResponse(TypedDict):
@@ -949,12 +1030,15 @@ class CancelPacketResponse(TypedDict):
     """The repository."""
     sequence: int
     cancelled: bool
-    """Cancelled is false if the packet was no longer waiting."""
+    """Cancelled is false if the packet was no longer waiting, and no later step was cancelled."""
     groups: list[str]
-    """Groups lists the groups in which the packet waited, and leased those in which it was in flight."""
+    """Groups lists the groups in which the packet or a later step waited, and leased those in which one was in
+    flight."""
     leased: list[str]
     unordered_repo_id: NotRequired[str]
     """UnorderedRepoID is as in LookupPacketResponse."""
+    steps: NotRequired[list[int]]
+    """Steps has the sequences of the later steps that chain has cancelled."""
 
 
 class ErasePacketResponse(TypedDict):
@@ -2107,6 +2191,8 @@ class Admin:
         budget: int | str | None = None,
         budget_period: float | str | None = None,
         max_in_flight: int | None = None,
+        fair_by: str | None = None,
+        tenant_weight: Mapping[str, int] | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
@@ -2162,8 +2248,14 @@ class Admin:
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
+        fair_by: FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants
+            with waiting packets get equal shares of the deliveries. If this setting is empty, repositories
+            take turns.
+        tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
+            is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
+            unchanged.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, self._send(request))
 
     def update_group(
@@ -2199,6 +2291,8 @@ class Admin:
         budget: int | str | None = None,
         budget_period: float | str | None = None,
         max_in_flight: int | None = None,
+        fair_by: str | None = None,
+        tenant_weight: Mapping[str, int] | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -2255,8 +2349,14 @@ class Admin:
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
+        fair_by: FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants
+            with waiting packets get equal shares of the deliveries. If this setting is empty, repositories
+            take turns.
+        tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
+            is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
+            unchanged.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
 
     def pause_group(
@@ -2332,6 +2432,31 @@ class Admin:
         request = Request("GET", "/v1/groups/{}/history", (group,), {}, None, "GetGroupHistoryRequest", "GetGroupHistoryResponse", True, False)
         return cast(GetGroupHistoryResponse, self._send(request))
 
+    def get_group_activity(
+        self,
+        group: str,
+    ) -> GetGroupActivityResponse:
+        """GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and
+        wait most.
+        """
+        request = Request("GET", "/v1/groups/{}/activity", (group,), {}, None, "GetGroupActivityRequest", "GetGroupActivityResponse", True, False)
+        return cast(GetGroupActivityResponse, self._send(request))
+
+    def get_position(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+        sequence: int | None = None,
+    ) -> GetPositionResponse:
+        """GetPosition estimates how many of a group's packets are ahead of a waiting packet, and for how long.
+
+        sequence: Sequence names the packet. 0 selects the repository's first packet that no worker
+            holds.
+        """
+        request = Request("GET", "/v1/groups/{}/position", (group,), {"repo_id": repo_id, "sequence": sequence}, None, "GetPositionRequest", "GetPositionResponse", True, False)
+        return cast(GetPositionResponse, self._send(request))
+
     def purge_group(
         self,
         group: str,
@@ -2345,6 +2470,37 @@ class Admin:
         """
         request = Request("POST", "/v1/groups/{}/purge", (group,), {}, {"mark": mark}, "PurgeGroupRequest", "PurgeGroupResponse", False, False)
         return cast(PurgeGroupResponse, self._send(request))
+
+    def retry_now(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+        sequence: int | None = None,
+        all: bool | None = None,
+        backoff_only: bool | None = None,
+    ) -> RetryNowResponse:
+        """RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
+        all the group's repositories. It does not end a hold or a pause.
+
+        sequence: Sequence, if set, ends the wait only if the repository's next packet has this sequence.
+        all: All replaces repo_id, and selects all of the group's repositories.
+        backoff_only: BackoffOnly ends only back-offs after failures, and keeps delays and debounces.
+        """
+        request = Request("POST", "/v1/groups/{}/retry", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "all": all, "backoff_only": backoff_only}, "RetryNowRequest", "RetryNowResponse", False, True)
+        return cast(RetryNowResponse, self._send(request))
+
+    def promote_repository(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+    ) -> PromoteRepositoryResponse:
+        """PromoteRepository makes a repository the next that a worker of the group gets, until the packets that
+        wait now are finished. The order of its packets stays, and so does a back-off or delay.
+        """
+        request = Request("POST", "/v1/groups/{}/promote", (group,), {}, {"repo_id": repo_id}, "PromoteRepositoryRequest", "PromoteRepositoryResponse", False, False)
+        return cast(PromoteRepositoryResponse, self._send(request))
 
     def seek_group(
         self,
@@ -2402,13 +2558,16 @@ class Admin:
         packet: int | str,
         *,
         group: str | None = None,
+        chain: bool | None = None,
     ) -> CancelPacketResponse:
         """CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their
         leases on the packet end.
 
         group: Group, if set, cancels the packet only in this group.
+        chain: Chain also cancels the next packets that descend from this one, even if this one is
+            finished. It cannot be combined with group.
         """
-        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group}, None, "CancelPacketRequest", "CancelPacketResponse", False, False)
+        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group, "chain": chain}, None, "CancelPacketRequest", "CancelPacketResponse", False, False)
         return cast(CancelPacketResponse, self._send(request))
 
     def erase_packet(
@@ -3125,6 +3284,8 @@ class AsyncAdmin:
         budget: int | str | None = None,
         budget_period: float | str | None = None,
         max_in_flight: int | None = None,
+        fair_by: str | None = None,
+        tenant_weight: Mapping[str, int] | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
@@ -3180,8 +3341,14 @@ class AsyncAdmin:
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
+        fair_by: FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants
+            with waiting packets get equal shares of the deliveries. If this setting is empty, repositories
+            take turns.
+        tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
+            is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
+            unchanged.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, await self._send(request))
 
     async def update_group(
@@ -3217,6 +3384,8 @@ class AsyncAdmin:
         budget: int | str | None = None,
         budget_period: float | str | None = None,
         max_in_flight: int | None = None,
+        fair_by: str | None = None,
+        tenant_weight: Mapping[str, int] | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -3273,8 +3442,14 @@ class AsyncAdmin:
         budget_period: BudgetPeriod is the period of the budget. It takes the same values as rate_period.
         max_in_flight: MaxInFlight limits the packets that all the group's workers hold together; 0 means
             no limit.
+        fair_by: FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants
+            with waiting packets get equal shares of the deliveries. If this setting is empty, repositories
+            take turns.
+        tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
+            is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
+            unchanged.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))
 
     async def pause_group(
@@ -3350,6 +3525,31 @@ class AsyncAdmin:
         request = Request("GET", "/v1/groups/{}/history", (group,), {}, None, "GetGroupHistoryRequest", "GetGroupHistoryResponse", True, False)
         return cast(GetGroupHistoryResponse, await self._send(request))
 
+    async def get_group_activity(
+        self,
+        group: str,
+    ) -> GetGroupActivityResponse:
+        """GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and
+        wait most.
+        """
+        request = Request("GET", "/v1/groups/{}/activity", (group,), {}, None, "GetGroupActivityRequest", "GetGroupActivityResponse", True, False)
+        return cast(GetGroupActivityResponse, await self._send(request))
+
+    async def get_position(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+        sequence: int | None = None,
+    ) -> GetPositionResponse:
+        """GetPosition estimates how many of a group's packets are ahead of a waiting packet, and for how long.
+
+        sequence: Sequence names the packet. 0 selects the repository's first packet that no worker
+            holds.
+        """
+        request = Request("GET", "/v1/groups/{}/position", (group,), {"repo_id": repo_id, "sequence": sequence}, None, "GetPositionRequest", "GetPositionResponse", True, False)
+        return cast(GetPositionResponse, await self._send(request))
+
     async def purge_group(
         self,
         group: str,
@@ -3363,6 +3563,37 @@ class AsyncAdmin:
         """
         request = Request("POST", "/v1/groups/{}/purge", (group,), {}, {"mark": mark}, "PurgeGroupRequest", "PurgeGroupResponse", False, False)
         return cast(PurgeGroupResponse, await self._send(request))
+
+    async def retry_now(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+        sequence: int | None = None,
+        all: bool | None = None,
+        backoff_only: bool | None = None,
+    ) -> RetryNowResponse:
+        """RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
+        all the group's repositories. It does not end a hold or a pause.
+
+        sequence: Sequence, if set, ends the wait only if the repository's next packet has this sequence.
+        all: All replaces repo_id, and selects all of the group's repositories.
+        backoff_only: BackoffOnly ends only back-offs after failures, and keeps delays and debounces.
+        """
+        request = Request("POST", "/v1/groups/{}/retry", (group,), {}, {"repo_id": repo_id, "sequence": sequence, "all": all, "backoff_only": backoff_only}, "RetryNowRequest", "RetryNowResponse", False, True)
+        return cast(RetryNowResponse, await self._send(request))
+
+    async def promote_repository(
+        self,
+        group: str,
+        *,
+        repo_id: str | None = None,
+    ) -> PromoteRepositoryResponse:
+        """PromoteRepository makes a repository the next that a worker of the group gets, until the packets that
+        wait now are finished. The order of its packets stays, and so does a back-off or delay.
+        """
+        request = Request("POST", "/v1/groups/{}/promote", (group,), {}, {"repo_id": repo_id}, "PromoteRepositoryRequest", "PromoteRepositoryResponse", False, False)
+        return cast(PromoteRepositoryResponse, await self._send(request))
 
     async def seek_group(
         self,
@@ -3420,13 +3651,16 @@ class AsyncAdmin:
         packet: int | str,
         *,
         group: str | None = None,
+        chain: bool | None = None,
     ) -> CancelPacketResponse:
         """CancelPacket withdraws a packet from one group, or from all groups that have not settled it. Their
         leases on the packet end.
 
         group: Group, if set, cancels the packet only in this group.
+        chain: Chain also cancels the next packets that descend from this one, even if this one is
+            finished. It cannot be combined with group.
         """
-        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group}, None, "CancelPacketRequest", "CancelPacketResponse", False, False)
+        request = Request("DELETE", "/v1/repos/{}/packets/{}", (repo, packet,), {"group": group, "chain": chain}, None, "CancelPacketRequest", "CancelPacketResponse", False, False)
         return cast(CancelPacketResponse, await self._send(request))
 
     async def erase_packet(
@@ -3884,24 +4118,29 @@ _SHAPES: Shapes = {
     "RedriveDeadLettersResponse": {"redriven": "int64"},
     "DeadLetterRefInput": {"sequence": "int64"},
     "DiscardDeadLettersResponse": {"discarded": "int64"},
-    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GroupCounts": {"waiting": "int64", "in_flight": "int64", "delayed": "int64", "dead": "int64", "oldest_accepted_at": "time", "held_until": "time", "debounced": "int64", "backing_off": "int64"},
     "GroupFlow": {"catch_up": "duration", "rates": "GroupRates", "rate_used": "int64", "budget_used": "int64", "variants": "VariantFlow"},
     "VariantFlow": {"rates": "VariantFlowGroupRates"},
-    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
+    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
     "Resumed": {"held_until": "time"},
     "ListGroupsResponse": {"groups": "Group"},
-    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GetGroupHistoryResponse": {"group": "Group", "minutes": "GroupMinute", "forecast": "ForecastMinute"},
     "GroupMinute": {"at": "time"},
     "ForecastMinute": {"at": "time"},
+    "GetGroupActivityResponse": {"running": "RunningPacket", "running_count": "int64", "tenants": "TenantActivity"},
+    "RunningPacket": {"sequence": "int64", "since": "time"},
+    "TenantActivity": {"running": "int64", "waiting": "int64"},
+    "GetPositionResponse": {"ahead": "int64", "wait": "duration"},
     "PurgeGroupResponse": {"packets": "int64"},
+    "RetryNowResponse": {"backoffs": "int64", "delays": "int64", "debounces": "int64"},
     "SeekGroupResponse": {"to": "time", "keep": "duration"},
     "ListRepositoriesResponse": {"repos": "RepositorySummary"},
     "RepositorySummary": {"backlog": "int64", "backlog_bytes": "int64", "oldest_accepted_at": "time", "last_minute": "int64"},
     "ListStuckRepositoriesResponse": {"repos": "StuckRepository"},
     "StuckRepository": {"since": "time", "sequence": "int64", "waiting": "int64", "status": "LaneStatus"},
-    "CancelPacketResponse": {"sequence": "int64"},
+    "CancelPacketResponse": {"sequence": "int64", "steps": "int64"},
     "ErasePacketResponse": {"sequence": "int64", "others": "int64"},
     "CreateNamespaceResponse": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits"},
     "Limits": {"packets_per_second": "int64", "bytes_per_second": "int64", "burst": "duration", "connections": "int64", "requests": "int64", "groups": "int64"},
@@ -3947,8 +4186,10 @@ _SHAPES: Shapes = {
     "CountDeadLettersRequest": {"since": "time", "until": "time"},
     "RedriveDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
     "DiscardDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
-    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration"},
-    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration"},
+    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}"},
+    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}"},
+    "GetPositionRequest": {"sequence": "int64"},
+    "RetryNowRequest": {"sequence": "int64"},
     "CreateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},
     "UpdateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},
     "CreateScheduleRequest": {"packet": "CodePacketInput"},

@@ -97,6 +97,8 @@ export declare class Client {
     follow(repo: string, packet: number | string, options: GroupOptions): AsyncGenerator<OutputEvent, void>;
     /** Withdraws a packet from `options.group`, or by default from all groups that have not settled it. If it is too late, `cancelled` is false. */
     cancel(repo: string, packet: number | string, options?: Partial<GroupOptions>): Promise<CancelPacketResponse>;
+    /** Like `cancel` for all groups, but also withdraws the next packets that descend from the packet, even if it is finished. */
+    cancelChain(repo: string, packet: number | string, options?: CallOptions): Promise<CancelPacketResponse>;
     /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
     deadLetters(group: string, options?: Omit<ListDeadLettersRequest, "cursor"> & CallOptions): AsyncGenerator<DeadLetter, void>;
     /**

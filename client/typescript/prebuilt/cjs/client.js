@@ -186,6 +186,10 @@ class Client {
             throw (0, errors_js_1.invalid)("group", "is empty: name a group, or leave it out for all groups");
         return this.admin.cancelPacket(repo, packet, { group }, rest);
     }
+    /** Like `cancel` for all groups, but also withdraws the next packets that descend from the packet, even if it is finished. */
+    async cancelChain(repo, packet, options = {}) {
+        return this.admin.cancelPacket(repo, packet, { chain: true }, options);
+    }
     /** Iterates over a group's dead letters. To redrive or discard them, use the methods of `admin`. */
     async *deadLetters(group, options = {}) {
         const { signal, timeoutMs, ...filter } = options;

@@ -623,6 +623,16 @@ export interface CreateGroupResponse {
   budgetPeriodMs?: number;
   /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
   maxInFlight?: number;
+  /**
+   * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+   * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+   */
+  fairBy?: string;
+  /**
+   * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+   * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+   */
+  tenantWeight?: Record<string, number>;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -874,6 +884,16 @@ export interface UpdateGroupResponse {
   budgetPeriodMs?: number;
   /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
   maxInFlight?: number;
+  /**
+   * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+   * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+   */
+  fairBy?: string;
+  /**
+   * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+   * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+   */
+  tenantWeight?: Record<string, number>;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1026,6 +1046,16 @@ export interface Group {
   budgetPeriodMs?: number;
   /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
   maxInFlight?: number;
+  /**
+   * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+   * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+   */
+  fairBy?: string;
+  /**
+   * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+   * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+   */
+  tenantWeight?: Record<string, number>;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1074,6 +1104,64 @@ export interface ForecastMinute {
   demand: number;
 }
 
+export interface GetGroupActivityResponse {
+  /**
+   * Running has the first unsettled packet of up to 100 leases, oldest first. RunningCount counts all
+   * leases.
+   */
+  running: RunningPacket[];
+  runningCount: number;
+  /**
+   * Tenants has the 10 tenants with the most leases, and the 10 others with the most waiting repositories.
+   * It is empty unless the group has fair_by.
+   */
+  tenants: TenantActivity[];
+  /**
+   * Capped is true if a partition has more than 500 leases or 5,000 waiting repositories. It has then read
+   * only that many, so both lists may lack entries, and the tenants' counts may be too low.
+   */
+  capped: boolean;
+  /** Unanswered lists the partitions whose packets are missing. */
+  unanswered?: number[];
+}
+
+export interface RunningPacket {
+  repoId: string;
+  sequence: number;
+  worker: string;
+  /** Since is when the lease began. */
+  since?: Date;
+  tenant?: string;
+}
+
+export interface TenantActivity {
+  /** Name is empty for the repositories that name no tenant. */
+  name: string;
+  weight: number;
+  /**
+   * Running counts the tenant's leases. Waiting counts its repositories and unordered packets that wait for
+   * a worker.
+   */
+  running: number;
+  waiting: number;
+}
+
+export interface GetPositionResponse {
+  /**
+   * Queued is false if the packet does not wait for its turn. It is then finished, held by a worker,
+   * delayed, or behind a back-off or a dead letter.
+   */
+  queued: boolean;
+  ahead: number;
+  /** AtLeast is true if a partition did not answer, or has more than 10,000 waiting repositories. */
+  atLeast: boolean;
+  /**
+   * Wait is how long the packets ahead take at the last minute's speed. It is absent if no packet was done
+   * in that minute.
+   */
+  waitMs?: number;
+}
+
 export interface PurgeGroupResponse {
   /** The group. */
   group: string;
@@ -1087,6 +1175,18 @@ export interface PurgeGroupResponse {
   /** Mark identifies the moment of the count. */
   mark: string;
   purged: boolean;
+}
+
+/** RetryNowResponse counts the repositories whose next packet no longer waits, by what the packet waited for. */
+export interface RetryNowResponse {
+  backoffs: number;
+  delays: number;
+  debounces: number;
+}
+
+export interface PromoteRepositoryResponse {
+  /** Promoted is false if no packet of the repository waits for the group. */
+  promoted: boolean;
 }
 
 export interface SeekGroupResponse {
@@ -1159,13 +1259,18 @@ export interface CancelPacketResponse {
   /** The repository. */
   repoId: string;
   sequence: number;
-  /** Cancelled is false if the packet was no longer waiting. */
+  /** Cancelled is false if the packet was no longer waiting, and no later step was cancelled. */
   cancelled: boolean;
-  /** Groups lists the groups in which the packet waited, and leased those in which it was in flight. */
+  /**
+   * Groups lists the groups in which the packet or a later step waited, and leased those in which one was in
+   * flight.
+   */
   groups: string[];
   leased: string[];
   /** UnorderedRepoID is as in LookupPacketResponse. */
   unorderedRepoId?: string;
+  /** Steps has the sequences of the later steps that chain has cancelled. */
+  steps?: number[];
 }
 
 export interface ErasePacketResponse {
@@ -2408,6 +2513,16 @@ export interface CreateGroupRequest {
   budgetPeriodMs?: number | undefined;
   /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
   maxInFlight?: number | undefined;
+  /**
+   * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+   * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+   */
+  fairBy?: string | undefined;
+  /**
+   * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+   * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+   */
+  tenantWeight?: Record<string, number> | undefined;
 }
 
 export interface UpdateGroupRequest {
@@ -2520,6 +2635,16 @@ export interface UpdateGroupRequest {
   budgetPeriodMs?: number | undefined;
   /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
   maxInFlight?: number | undefined;
+  /**
+   * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+   * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+   */
+  fairBy?: string | undefined;
+  /**
+   * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+   * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+   */
+  tenantWeight?: Record<string, number> | undefined;
 }
 
 export interface ListGroupsRequest {
@@ -2540,9 +2665,29 @@ export interface ListGroupsRequest {
   offset?: number | undefined;
 }
 
+export interface GetPositionRequest {
+  repoId?: string | undefined;
+  /** Sequence names the packet. 0 selects the repository's first packet that no worker holds. */
+  sequence?: number | undefined;
+}
+
 export interface PurgeGroupRequest {
   /** Mark is empty to count. To purge, pass the mark that the count returned. */
   mark?: string | undefined;
+}
+
+export interface RetryNowRequest {
+  repoId?: string | undefined;
+  /** Sequence, if set, ends the wait only if the repository's next packet has this sequence. */
+  sequence?: number | undefined;
+  /** All replaces repo_id, and selects all of the group's repositories. */
+  all?: boolean | undefined;
+  /** BackoffOnly ends only back-offs after failures, and keeps delays and debounces. */
+  backoffOnly?: boolean | undefined;
+}
+
+export interface PromoteRepositoryRequest {
+  repoId?: string | undefined;
 }
 
 export interface SeekGroupRequest {
@@ -2571,6 +2716,11 @@ export interface ListStuckRepositoriesRequest {
 export interface CancelPacketRequest {
   /** Group, if set, cancels the packet only in this group. */
   group?: string | undefined;
+  /**
+   * Chain also cancels the next packets that descend from this one, even if this one is finished. It cannot
+   * be combined with group.
+   */
+  chain?: boolean | undefined;
 }
 
 export interface ErasePacketRequest {
@@ -2822,27 +2972,33 @@ const shapes: Shapes = {
   RedriveDeadLettersResponse: [["redriven", "redriven", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
   DeadLetterRefInput: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   DiscardDeadLettersResponse: [["discarded", "discarded", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
-  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GroupCounts: [["waiting", "waiting", "int64"], ["inFlight", "in_flight", "int64"], ["delayed", "delayed", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["workers", "workers", ""], ["openBreakers", "open_breakers", ""], ["counting", "counting", ""], ["limitedBy", "limited_by", ""], ["heldUntil", "held_until", "time"], ["debounced", "debounced", "int64"], ["backingOff", "backing_off", "int64"]],
   GroupFlow: [["state", "state", ""], ["catchUpMs", "catch_up", "duration"], ["rates", "rates", "GroupRates"], ["rateUsed", "rate_used", "int64"], ["budgetUsed", "budget_used", "int64"], ["variants", "variants", "VariantFlow"], ["forecast", "forecast", ""]],
   GroupRates: [["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["growth", "growth", ""], ["packetSeconds", "packet_seconds", ""]],
   VariantFlow: [["name", "name", ""], ["workers", "workers", ""], ["rates", "rates", "VariantFlowGroupRates"]],
   VariantFlowGroupRates: [["done", "done", ""], ["failed", "failed", ""], ["packetSeconds", "packet_seconds", ""]],
-  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
+  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
   Resumed: [["pauseEnded", "pause_ended", ""], ["holdEnded", "hold_ended", ""], ["heldUntil", "held_until", "time"]],
   DeleteGroupResponse: [["deleted", "deleted", ""]],
   ListGroupsResponse: [["groups", "groups", "Group"], ["total", "total", ""], ["unanswered", "unanswered", ""]],
-  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GetGroupHistoryResponse: [["group", "group", "Group"], ["minutes", "minutes", "GroupMinute"], ["forecast", "forecast", "ForecastMinute"], ["unanswered", "unanswered", ""]],
   GroupMinute: [["at", "at", "time"], ["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["unsettled", "unsettled", ""], ["demand", "demand", ""]],
   ForecastMinute: [["at", "at", "time"], ["demand", "demand", ""]],
+  GetGroupActivityResponse: [["running", "running", "RunningPacket"], ["runningCount", "running_count", "int64"], ["tenants", "tenants", "TenantActivity"], ["capped", "capped", ""], ["unanswered", "unanswered", ""]],
+  RunningPacket: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["worker", "worker", ""], ["since", "since", "time"], ["tenant", "tenant", ""]],
+  TenantActivity: [["name", "name", ""], ["weight", "weight", ""], ["running", "running", "int64"], ["waiting", "waiting", "int64"]],
+  GetPositionResponse: [["queued", "queued", ""], ["ahead", "ahead", "int64"], ["atLeast", "at_least", ""], ["waitMs", "wait", "duration"]],
   PurgeGroupResponse: [["group", "group", ""], ["packets", "packets", "int64"], ["counting", "counting", ""], ["mark", "mark", ""], ["purged", "purged", ""]],
+  RetryNowResponse: [["backoffs", "backoffs", "int64"], ["delays", "delays", "int64"], ["debounces", "debounces", "int64"]],
+  PromoteRepositoryResponse: [["promoted", "promoted", ""]],
   SeekGroupResponse: [["group", "group", ""], ["to", "to", "time"], ["keepMs", "keep", "duration"], ["warning", "warning", ""]],
   ListRepositoriesResponse: [["repos", "repos", "RepositorySummary"], ["cursor", "cursor", ""], ["unanswered", "unanswered", ""]],
   RepositorySummary: [["repoId", "repo_id", ""], ["backlog", "backlog", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["lastMinute", "last_minute", "int64"]],
   ListStuckRepositoriesResponse: [["repos", "repos", "StuckRepository"], ["more", "more", ""], ["unanswered", "unanswered", ""]],
   StuckRepository: [["repoId", "repo_id", ""], ["cause", "cause", ""], ["since", "since", "time"], ["sequence", "sequence", "int64"], ["waiting", "waiting", "int64"], ["waitingCapped", "waiting_capped", ""], ["status", "status", "LaneStatus"]],
-  CancelPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["cancelled", "cancelled", ""], ["groups", "groups", ""], ["leased", "leased", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
+  CancelPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["cancelled", "cancelled", ""], ["groups", "groups", ""], ["leased", "leased", ""], ["unorderedRepoId", "unordered_repo_id", ""], ["steps", "steps", "int64"]],
   ErasePacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["erased", "erased", ""], ["confirmed", "confirmed", ""], ["pending", "pending", ""], ["reasons", "reasons", ""], ["unsearched", "unsearched", ""], ["others", "others", "int64"], ["moreMayExist", "more_may_exist", ""], ["unorderedRepoId", "unordered_repo_id", ""]],
   CreateNamespaceResponse: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
   Limits: [["tier", "tier", ""], ["packetsPerSecond", "packets_per_second", "int64"], ["bytesPerSecond", "bytes_per_second", "int64"], ["burstMs", "burst", "duration"], ["connections", "connections", "int64"], ["requests", "requests", "int64"], ["groups", "groups", "int64"]],
@@ -2904,14 +3060,17 @@ const shapes: Shapes = {
   CountDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["since", "since", "time"], ["until", "until", "time"], ["cursor", "cursor", ""]],
   RedriveDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["rate", "rate", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"]],
   DiscardDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"], ["rate", "rate", ""]],
-  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""]],
-  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""]],
+  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"]],
+  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"]],
   ListGroupsRequest: [["counts", "counts", ""], ["by", "by", ""], ["contains", "contains", ""], ["limit", "limit", ""], ["offset", "offset", ""]],
+  GetPositionRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   PurgeGroupRequest: [["mark", "mark", ""]],
+  RetryNowRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["all", "all", ""], ["backoffOnly", "backoff_only", ""]],
+  PromoteRepositoryRequest: [["repoId", "repo_id", ""]],
   SeekGroupRequest: [["to", "to", ""]],
   ListRepositoriesRequest: [["by", "by", ""], ["group", "group", ""], ["prefix", "prefix", ""], ["limit", "limit", ""], ["cursor", "cursor", ""]],
   ListStuckRepositoriesRequest: [["limit", "limit", ""]],
-  CancelPacketRequest: [["group", "group", ""]],
+  CancelPacketRequest: [["group", "group", ""], ["chain", "chain", ""]],
   ErasePacketRequest: [["waitMs", "wait_ms", ""], ["forgotten", "forgotten", ""]],
   CreateNamespaceRequest: [["name", "name", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"]],
   UpdateNamespaceRequest: [["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", ""], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", ""], ["diskBytes", "disk_bytes", ""], ["keepMs", "keep", "duration"], ["limits", "limits", "LimitsInput"]],
@@ -3099,12 +3258,45 @@ export class Admin {
   }
 
   /**
+   * GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and wait
+   * most.
+   */
+  getGroupActivity(group: string, options?: AdminOptions): Promise<GetGroupActivityResponse> {
+    const route = { method: "GET", path: "/v1/groups/{group}/activity", fixed: "", query: [], request: "GetGroupActivityRequest", answer: "GetGroupActivityResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [group], {}, options) as Promise<GetGroupActivityResponse>;
+  }
+
+  /** GetPosition estimates how many of a group's packets are ahead of a waiting packet, and for how long. */
+  getPosition(group: string, request: GetPositionRequest = {}, options?: AdminOptions): Promise<GetPositionResponse> {
+    const route = { method: "GET", path: "/v1/groups/{group}/position", fixed: "", query: ["repo_id", "sequence"], request: "GetPositionRequest", answer: "GetPositionResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [group], request, options) as Promise<GetPositionResponse>;
+  }
+
+  /**
    * PurgeGroup counts the packets that wait for a group, or removes those that an earlier call has counted.
    * It returns once every partition has stored the request; the work follows.
    */
   purgeGroup(group: string, request: PurgeGroupRequest = {}, options?: AdminOptions): Promise<PurgeGroupResponse> {
     const route = { method: "POST", path: "/v1/groups/{group}/purge", fixed: "", query: [], request: "PurgeGroupRequest", answer: "PurgeGroupResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [group], request, options) as Promise<PurgeGroupResponse>;
+  }
+
+  /**
+   * RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
+   * all the group's repositories. It does not end a hold or a pause.
+   */
+  retryNow(group: string, request: RetryNowRequest = {}, options?: AdminOptions): Promise<RetryNowResponse> {
+    const route = { method: "POST", path: "/v1/groups/{group}/retry", fixed: "", query: [], request: "RetryNowRequest", answer: "RetryNowResponse", idempotent: false, lasts: true };
+    return invoke(this.#send, shapes, route, [group], request, options) as Promise<RetryNowResponse>;
+  }
+
+  /**
+   * PromoteRepository makes a repository the next that a worker of the group gets, until the packets that
+   * wait now are finished. The order of its packets stays, and so does a back-off or delay.
+   */
+  promoteRepository(group: string, request: PromoteRepositoryRequest = {}, options?: AdminOptions): Promise<PromoteRepositoryResponse> {
+    const route = { method: "POST", path: "/v1/groups/{group}/promote", fixed: "", query: [], request: "PromoteRepositoryRequest", answer: "PromoteRepositoryResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [group], request, options) as Promise<PromoteRepositoryResponse>;
   }
 
   /**
@@ -3140,7 +3332,7 @@ export class Admin {
    * leases on the packet end.
    */
   cancelPacket(repo: string, packet: number | string, request: CancelPacketRequest = {}, options?: AdminOptions): Promise<CancelPacketResponse> {
-    const route = { method: "DELETE", path: "/v1/repos/{repo}/packets/{packet}", fixed: "", query: ["group"], request: "CancelPacketRequest", answer: "CancelPacketResponse", idempotent: false, lasts: false };
+    const route = { method: "DELETE", path: "/v1/repos/{repo}/packets/{packet}", fixed: "", query: ["group", "chain"], request: "CancelPacketRequest", answer: "CancelPacketResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [repo, packet], request, options) as Promise<CancelPacketResponse>;
   }
 

@@ -1,6 +1,7 @@
-// Package groupcontrol purges and seeks consumer groups. Start with control.go.
+// Package groupcontrol purges and seeks consumer groups. Start with control.go. It also ends waits and promotes
+// repositories (expedite.go), and lists what a group is working on (activity.go, position.go).
 //
-// Both begin with a count, which asks every partition's leader behind a read barrier. If a partition
+// A purge and a seek begin with a count, which asks every partition's leader behind a read barrier. If a partition
 // does not answer, nothing has changed yet, and the request is refused. Then each partition applies
 // one mark, and its maintenance moves the lanes in bounded steps (actors/repository, Mark).
 //
@@ -36,10 +37,16 @@ type Config struct {
 	CallLeader func(ctx context.Context, p repository.PartitionID, method string, req proto.Message, resp any) (local bool, err error)
 	// Group returns the id of the group with this plain name in the namespace of ctx, or a refusal.
 	Group func(ctx context.Context, name string) (repository.GroupID, error)
-	// RequireLevel returns once all partitions can apply marks. what names the request for a refusal.
-	RequireLevel func(ctx context.Context, what string) error
+	// Repository returns the stored name and the partition of the repository with this plain name, or a refusal.
+	Repository func(ctx context.Context, name string) (stored string, p repository.PartitionID, err error)
+	// RequireLevel returns once all partitions have a feature level. CheckSupport only checks that all nodes know the
+	// level. what names the request for a refusal.
+	RequireLevel func(ctx context.Context, level uint32, what string) error
+	CheckSupport func(level uint32, what string) error
 	// FeatureLevel returns the cluster's current level.
 	FeatureLevel func() uint32
+	// DoneRate returns the packets per second that a group has finished recently, or 0.
+	DoneRate func(repository.GroupID) float64
 	// NowMs returns the log time in Unix milliseconds.
 	NowMs func() int64
 }
@@ -91,7 +98,7 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 	if then.packets == 0 && !then.counting && c.cfg.FeatureLevel() < repository.LevelManaged {
 		return resp, nil // nothing to remove, so the way back to an older version stays open
 	}
-	if err := c.cfg.RequireLevel(ctx, "purging a group"); err != nil {
+	if err := c.cfg.RequireLevel(ctx, repository.LevelManaged, "purging a group"); err != nil {
 		return nil, err
 	}
 	remedy := "the others have purged: repeat the purge with the same mark"
@@ -125,7 +132,7 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 	if err != nil {
 		return nil, err
 	}
-	if err := c.cfg.RequireLevel(ctx, "seeking a group"); err != nil {
+	if err := c.cfg.RequireLevel(ctx, repository.LevelManaged, "seeking a group"); err != nil {
 		return nil, err
 	}
 	at := time.UnixMilli(atMs).UTC()
@@ -206,13 +213,9 @@ func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]*pee
 	if c.cfg.FeatureLevel() < repository.LevelManaged {
 		remedy += " once all nodes are updated, because older versions do not answer"
 	}
-	err := c.inAllPartitions(ctx, "did not answer", remedy, func(ctx context.Context, p repository.PartitionID) error {
+	err := c.inAllPartitions(ctx, "did not answer", remedy, func(ctx context.Context, p repository.PartitionID) (err error) {
 		req := &peerv1.CountGroupRequest{Partition: uint32(p), Group: uint32(id), Namespace: uint32(namespace.FromContext(ctx).ID)}
-		answers[p] = &peerv1.CountGroupResponse{}
-		local, err := c.cfg.CallLeader(ctx, p, peerv1.Peer_CountGroup_FullMethodName, req, answers[p])
-		if local {
-			answers[p], err = c.leader.count(ctx, req)
-		}
+		answers[p], err = callLeader(ctx, c, req, peerv1.Peer_CountGroup_FullMethodName, c.leader.count)
 		return err
 	})
 	return answers, err

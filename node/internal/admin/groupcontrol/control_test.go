@@ -42,7 +42,7 @@ func withLeaders(t *testing.T, test func(t *testing.T, l *leaders)) {
 		l.Control = New(Config{
 			Cluster: "c", Partitions: make([]Partition, 3), CallLeader: l.call, NowMs: func() int64 { return nowMs },
 			Group:        func(context.Context, string) (repository.GroupID, error) { return l.group, nil },
-			RequireLevel: func(context.Context, string) error { l.raised = true; return l.levelErr },
+			RequireLevel: func(context.Context, uint32, string) error { l.raised = true; return l.levelErr },
 			FeatureLevel: func() uint32 { return repository.LevelManaged },
 		})
 		test(t, l)

@@ -45,12 +45,18 @@ var (
 	refusedLevel     = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "the partition has not reached the cluster's feature level"}
 )
 
-func (s *leaderService) count(ctx context.Context, q *peerv1.CountGroupRequest) (resp *peerv1.CountGroupResponse, err error) {
-	if int(q.GetPartition()) >= len(s.partitions) {
+// current returns a partition that this node leads, once its state includes all that was committed before the call.
+func (s *leaderService) current(ctx context.Context, partition uint32) (Partition, error) {
+	if int(partition) >= len(s.partitions) {
 		return nil, refusedPartition
 	}
-	p := s.partitions[q.GetPartition()]
-	if err := cadence.Await(ctx, p.Barrier); err != nil {
+	p := s.partitions[partition]
+	return p, cadence.Await(ctx, p.Barrier)
+}
+
+func (s *leaderService) count(ctx context.Context, q *peerv1.CountGroupRequest) (resp *peerv1.CountGroupResponse, err error) {
+	p, err := s.current(ctx, q.GetPartition())
+	if err != nil {
 		return nil, err
 	}
 	err = p.View(func(m *repository.View) error {

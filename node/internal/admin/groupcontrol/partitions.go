@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
@@ -67,4 +69,26 @@ func retry(ctx context.Context, attempt func(context.Context) error) error {
 			return last
 		}
 	}
+}
+
+// callLeader sends a request to its partition's leader. If that is this node, it calls local instead.
+func callLeader[Response any, Request interface {
+	proto.Message
+	GetPartition() uint32
+}](ctx context.Context, c *Control, req Request, method string, local func(context.Context, Request) (*Response, error)) (*Response, error) {
+	resp := new(Response)
+	isLocal, err := c.cfg.CallLeader(ctx, repository.PartitionID(req.GetPartition()), method, req, resp)
+	if isLocal {
+		return local(ctx, req)
+	}
+	return resp, err
+}
+
+// askAll calls ask once for each partition, all at the same time.
+func askAll[T any](c *Control, ask func(partition uint32) (T, error)) (answers []T, errs []error) {
+	answers = make([]T, len(c.cfg.Partitions))
+	return answers, parallel.Times(len(answers), func(p int) (err error) {
+		answers[p], err = ask(uint32(p))
+		return err
+	})
 }

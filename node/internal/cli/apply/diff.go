@@ -76,17 +76,25 @@ func groupUpdate(have, want, given *waystationv1.GroupSettings, changes []FieldC
 	for _, c := range changes {
 		switch {
 		case c.Field == "kind_result_ttl":
-			update.KindResultTtl = map[string]*durationpb.Duration{}
-			for kind := range have.GetKindResultTtl() {
-				update.KindResultTtl[kind] = durationpb.New(0)
-			}
-			maps.Copy(update.KindResultTtl, want.GetKindResultTtl())
+			update.KindResultTtl = replaceEntries(have.GetKindResultTtl(), want.GetKindResultTtl(), durationpb.New(0))
+		case c.Field == "tenant_weight":
+			update.TenantWeight = replaceEntries(have.GetTenantWeight(), want.GetTenantWeight(), 0)
 		case strings.HasPrefix(c.Field, "worker_rate"): // the default minimum depends on the rate
 			update.WorkerRate, update.WorkerRateMin = new(given.GetWorkerRate()), new(given.GetWorkerRateMin())
 		default:
 			copySetting(update, want, c.Field)
 		}
 	}
+	return update
+}
+
+// replaceEntries returns the update that turns one map into another. In an update, the value `removes` deletes an entry.
+func replaceEntries[V any](have, want map[string]V, removes V) map[string]V {
+	update := map[string]V{}
+	for key := range have {
+		update[key] = removes
+	}
+	maps.Copy(update, want)
 	return update
 }
 

@@ -594,6 +594,16 @@ export interface CreateGroupResponse {
     budgetPeriodMs?: number;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number;
+    /**
+     * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+     * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+     */
+    fairBy?: string;
+    /**
+     * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+     * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+     */
+    tenantWeight?: Record<string, number>;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -839,6 +849,16 @@ export interface UpdateGroupResponse {
     budgetPeriodMs?: number;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number;
+    /**
+     * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+     * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+     */
+    fairBy?: string;
+    /**
+     * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+     * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+     */
+    tenantWeight?: Record<string, number>;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -987,6 +1007,16 @@ export interface Group {
     budgetPeriodMs?: number;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number;
+    /**
+     * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+     * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+     */
+    fairBy?: string;
+    /**
+     * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+     * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+     */
+    tenantWeight?: Record<string, number>;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1031,6 +1061,60 @@ export interface ForecastMinute {
     at?: Date;
     demand: number;
 }
+export interface GetGroupActivityResponse {
+    /**
+     * Running has the first unsettled packet of up to 100 leases, oldest first. RunningCount counts all
+     * leases.
+     */
+    running: RunningPacket[];
+    runningCount: number;
+    /**
+     * Tenants has the 10 tenants with the most leases, and the 10 others with the most waiting repositories.
+     * It is empty unless the group has fair_by.
+     */
+    tenants: TenantActivity[];
+    /**
+     * Capped is true if a partition has more than 500 leases or 5,000 waiting repositories. It has then read
+     * only that many, so both lists may lack entries, and the tenants' counts may be too low.
+     */
+    capped: boolean;
+    /** Unanswered lists the partitions whose packets are missing. */
+    unanswered?: number[];
+}
+export interface RunningPacket {
+    repoId: string;
+    sequence: number;
+    worker: string;
+    /** Since is when the lease began. */
+    since?: Date;
+    tenant?: string;
+}
+export interface TenantActivity {
+    /** Name is empty for the repositories that name no tenant. */
+    name: string;
+    weight: number;
+    /**
+     * Running counts the tenant's leases. Waiting counts its repositories and unordered packets that wait for
+     * a worker.
+     */
+    running: number;
+    waiting: number;
+}
+export interface GetPositionResponse {
+    /**
+     * Queued is false if the packet does not wait for its turn. It is then finished, held by a worker,
+     * delayed, or behind a back-off or a dead letter.
+     */
+    queued: boolean;
+    ahead: number;
+    /** AtLeast is true if a partition did not answer, or has more than 10,000 waiting repositories. */
+    atLeast: boolean;
+    /**
+     * Wait is how long the packets ahead take at the last minute's speed. It is absent if no packet was done
+     * in that minute.
+     */
+    waitMs?: number;
+}
 export interface PurgeGroupResponse {
     /** The group. */
     group: string;
@@ -1044,6 +1128,16 @@ export interface PurgeGroupResponse {
     /** Mark identifies the moment of the count. */
     mark: string;
     purged: boolean;
+}
+/** RetryNowResponse counts the repositories whose next packet no longer waits, by what the packet waited for. */
+export interface RetryNowResponse {
+    backoffs: number;
+    delays: number;
+    debounces: number;
+}
+export interface PromoteRepositoryResponse {
+    /** Promoted is false if no packet of the repository waits for the group. */
+    promoted: boolean;
 }
 export interface SeekGroupResponse {
     /** The group. */
@@ -1110,13 +1204,18 @@ export interface CancelPacketResponse {
     /** The repository. */
     repoId: string;
     sequence: number;
-    /** Cancelled is false if the packet was no longer waiting. */
+    /** Cancelled is false if the packet was no longer waiting, and no later step was cancelled. */
     cancelled: boolean;
-    /** Groups lists the groups in which the packet waited, and leased those in which it was in flight. */
+    /**
+     * Groups lists the groups in which the packet or a later step waited, and leased those in which one was in
+     * flight.
+     */
     groups: string[];
     leased: string[];
     /** UnorderedRepoID is as in LookupPacketResponse. */
     unorderedRepoId?: string;
+    /** Steps has the sequences of the later steps that chain has cancelled. */
+    steps?: number[];
 }
 export interface ErasePacketResponse {
     /** The repository. */
@@ -2297,6 +2396,16 @@ export interface CreateGroupRequest {
     budgetPeriodMs?: number | undefined;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number | undefined;
+    /**
+     * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+     * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+     */
+    fairBy?: string | undefined;
+    /**
+     * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+     * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+     */
+    tenantWeight?: Record<string, number> | undefined;
 }
 export interface UpdateGroupRequest {
     /**
@@ -2408,6 +2517,16 @@ export interface UpdateGroupRequest {
     budgetPeriodMs?: number | undefined;
     /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
     maxInFlight?: number | undefined;
+    /**
+     * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+     * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+     */
+    fairBy?: string | undefined;
+    /**
+     * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+     * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+     */
+    tenantWeight?: Record<string, number> | undefined;
 }
 export interface ListGroupsRequest {
     /** Counts also requests each group's counts, for which all partitions are asked. */
@@ -2426,9 +2545,26 @@ export interface ListGroupsRequest {
     /** Offset is the number of groups to skip before the page begins. */
     offset?: number | undefined;
 }
+export interface GetPositionRequest {
+    repoId?: string | undefined;
+    /** Sequence names the packet. 0 selects the repository's first packet that no worker holds. */
+    sequence?: number | undefined;
+}
 export interface PurgeGroupRequest {
     /** Mark is empty to count. To purge, pass the mark that the count returned. */
     mark?: string | undefined;
+}
+export interface RetryNowRequest {
+    repoId?: string | undefined;
+    /** Sequence, if set, ends the wait only if the repository's next packet has this sequence. */
+    sequence?: number | undefined;
+    /** All replaces repo_id, and selects all of the group's repositories. */
+    all?: boolean | undefined;
+    /** BackoffOnly ends only back-offs after failures, and keeps delays and debounces. */
+    backoffOnly?: boolean | undefined;
+}
+export interface PromoteRepositoryRequest {
+    repoId?: string | undefined;
 }
 export interface SeekGroupRequest {
     /** To is now, earliest, a time in RFC 3339, or a time before now such as -2h. */
@@ -2453,6 +2589,11 @@ export interface ListStuckRepositoriesRequest {
 export interface CancelPacketRequest {
     /** Group, if set, cancels the packet only in this group. */
     group?: string | undefined;
+    /**
+     * Chain also cancels the next packets that descend from this one, even if this one is finished. It cannot
+     * be combined with group.
+     */
+    chain?: boolean | undefined;
 }
 export interface ErasePacketRequest {
     /** WaitMs is how long to wait for the replicas' confirmations: at most 60,000; 0 means no wait. */
@@ -2735,10 +2876,27 @@ export declare class Admin {
      */
     getGroupHistory(group: string, options?: AdminOptions): Promise<GetGroupHistoryResponse>;
     /**
+     * GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and wait
+     * most.
+     */
+    getGroupActivity(group: string, options?: AdminOptions): Promise<GetGroupActivityResponse>;
+    /** GetPosition estimates how many of a group's packets are ahead of a waiting packet, and for how long. */
+    getPosition(group: string, request?: GetPositionRequest, options?: AdminOptions): Promise<GetPositionResponse>;
+    /**
      * PurgeGroup counts the packets that wait for a group, or removes those that an earlier call has counted.
      * It returns once every partition has stored the request; the work follows.
      */
     purgeGroup(group: string, request?: PurgeGroupRequest, options?: AdminOptions): Promise<PurgeGroupResponse>;
+    /**
+     * RetryNow ends the back-off, delay or debounce of a repository's next packet in one group, or those of
+     * all the group's repositories. It does not end a hold or a pause.
+     */
+    retryNow(group: string, request?: RetryNowRequest, options?: AdminOptions): Promise<RetryNowResponse>;
+    /**
+     * PromoteRepository makes a repository the next that a worker of the group gets, until the packets that
+     * wait now are finished. The order of its packets stays, and so does a back-off or delay.
+     */
+    promoteRepository(group: string, request?: PromoteRepositoryRequest, options?: AdminOptions): Promise<PromoteRepositoryResponse>;
     /**
      * SeekGroup makes a group continue with the stored packets that were accepted at or after a time. It
      * returns once every partition has stored the request; the work follows.

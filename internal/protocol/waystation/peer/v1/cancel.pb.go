@@ -34,7 +34,9 @@ type CancelRequest struct {
 	// the caller first checks that all nodes support it.
 	Group []byte `protobuf:"bytes,6,opt,name=group,proto3" json:"group,omitempty"`
 	// Forgotten has the same meaning as in waystation.v1.ErasePacketRequest.
-	Forgotten     bool `protobuf:"varint,7,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	Forgotten bool `protobuf:"varint,7,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	// Chain is as in waystation.v1.CancelPacketRequest. Like group, it needs support on all nodes.
+	Chain         bool `protobuf:"varint,8,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -118,6 +120,13 @@ func (x *CancelRequest) GetForgotten() bool {
 	return false
 }
 
+func (x *CancelRequest) GetChain() bool {
+	if x != nil {
+		return x.Chain
+	}
+	return false
+}
+
 type CancelResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Sequence  uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
@@ -128,8 +137,10 @@ type CancelResponse struct {
 	// Index is that of the entry which erased the packet, or 0.
 	Index uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
 	// Others and more_may_exist are as in waystation.v1.ErasePacketResponse.
-	Others        []uint64 `protobuf:"varint,6,rep,packed,name=others,proto3" json:"others,omitempty"`
-	MoreMayExist  bool     `protobuf:"varint,7,opt,name=more_may_exist,json=moreMayExist,proto3" json:"more_may_exist,omitempty"`
+	Others       []uint64 `protobuf:"varint,6,rep,packed,name=others,proto3" json:"others,omitempty"`
+	MoreMayExist bool     `protobuf:"varint,7,opt,name=more_may_exist,json=moreMayExist,proto3" json:"more_may_exist,omitempty"`
+	// Steps is as in waystation.v1.CancelPacketResponse.
+	Steps         []uint64 `protobuf:"varint,8,rep,packed,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,11 +224,18 @@ func (x *CancelResponse) GetMoreMayExist() bool {
 	return false
 }
 
+func (x *CancelResponse) GetSteps() []uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
 var File_waystation_peer_v1_cancel_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_cancel_proto_rawDesc = "" +
 	"\n" +
-	"\x1fwaystation/peer/v1/cancel.proto\x12\x12waystation.peer.v1\"\xc7\x01\n" +
+	"\x1fwaystation/peer/v1/cancel.proto\x12\x12waystation.peer.v1\"\xdd\x01\n" +
 	"\rCancelRequest\x12\x12\n" +
 	"\x04repo\x18\x01 \x01(\fR\x04repo\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1b\n" +
@@ -226,7 +244,8 @@ const file_waystation_peer_v1_cancel_proto_rawDesc = "" +
 	"orSequence\x12\x14\n" +
 	"\x05erase\x18\x05 \x01(\bR\x05erase\x12\x14\n" +
 	"\x05group\x18\x06 \x01(\fR\x05group\x12\x1c\n" +
-	"\tforgotten\x18\a \x01(\bR\tforgotten\"\xce\x01\n" +
+	"\tforgotten\x18\a \x01(\bR\tforgotten\x12\x14\n" +
+	"\x05chain\x18\b \x01(\bR\x05chain\"\xe4\x01\n" +
 	"\x0eCancelResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x1c\n" +
 	"\tcancelled\x18\x02 \x01(\bR\tcancelled\x12\x16\n" +
@@ -234,7 +253,8 @@ const file_waystation_peer_v1_cancel_proto_rawDesc = "" +
 	"\x06leased\x18\x04 \x03(\tR\x06leased\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06others\x18\x06 \x03(\x04R\x06others\x12$\n" +
-	"\x0emore_may_exist\x18\a \x01(\bR\fmoreMayExistBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
+	"\x0emore_may_exist\x18\a \x01(\bR\fmoreMayExist\x12\x14\n" +
+	"\x05steps\x18\b \x03(\x04R\x05stepsBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_waystation_peer_v1_cancel_proto_rawDescOnce sync.Once

@@ -7,6 +7,7 @@
 package peerv1
 
 import (
+	v1 "github.com/waystation/waystation/messages/waystation/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -299,11 +300,502 @@ func (*MarkGroupResponse) Descriptor() ([]byte, []int) {
 	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{3}
 }
 
+// ExpediteRequest has the fields of an Expedite of package actors/repository. Without a repository, it is for the
+// partition's next lanes that wait for a time. After and before are then taken from the previous response.
+type ExpediteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Group         uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	Action        uint32                 `protobuf:"varint,3,opt,name=action,proto3" json:"action,omitempty"`
+	Repo          []byte                 `protobuf:"bytes,4,opt,name=repo,proto3" json:"repo,omitempty"`
+	Sequence      uint64                 `protobuf:"varint,5,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	After         []byte                 `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
+	Before        uint64                 `protobuf:"varint,7,opt,name=before,proto3" json:"before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpediteRequest) Reset() {
+	*x = ExpediteRequest{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpediteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpediteRequest) ProtoMessage() {}
+
+func (x *ExpediteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpediteRequest.ProtoReflect.Descriptor instead.
+func (*ExpediteRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ExpediteRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ExpediteRequest) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *ExpediteRequest) GetAction() uint32 {
+	if x != nil {
+		return x.Action
+	}
+	return 0
+}
+
+func (x *ExpediteRequest) GetRepo() []byte {
+	if x != nil {
+		return x.Repo
+	}
+	return nil
+}
+
+func (x *ExpediteRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *ExpediteRequest) GetAfter() []byte {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *ExpediteRequest) GetBefore() uint64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+// ExpediteResponse counts the lanes for each effect.
+type ExpediteResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Backoffs  uint64                 `protobuf:"varint,1,opt,name=backoffs,proto3" json:"backoffs,omitempty"`
+	Delays    uint64                 `protobuf:"varint,2,opt,name=delays,proto3" json:"delays,omitempty"`
+	Debounces uint64                 `protobuf:"varint,3,opt,name=debounces,proto3" json:"debounces,omitempty"`
+	Promoted  uint64                 `protobuf:"varint,4,opt,name=promoted,proto3" json:"promoted,omitempty"`
+	// Next is empty if no lanes are left.
+	Next          []byte `protobuf:"bytes,5,opt,name=next,proto3" json:"next,omitempty"`
+	Before        uint64 `protobuf:"varint,6,opt,name=before,proto3" json:"before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExpediteResponse) Reset() {
+	*x = ExpediteResponse{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExpediteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExpediteResponse) ProtoMessage() {}
+
+func (x *ExpediteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExpediteResponse.ProtoReflect.Descriptor instead.
+func (*ExpediteResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ExpediteResponse) GetBackoffs() uint64 {
+	if x != nil {
+		return x.Backoffs
+	}
+	return 0
+}
+
+func (x *ExpediteResponse) GetDelays() uint64 {
+	if x != nil {
+		return x.Delays
+	}
+	return 0
+}
+
+func (x *ExpediteResponse) GetDebounces() uint64 {
+	if x != nil {
+		return x.Debounces
+	}
+	return 0
+}
+
+func (x *ExpediteResponse) GetPromoted() uint64 {
+	if x != nil {
+		return x.Promoted
+	}
+	return 0
+}
+
+func (x *ExpediteResponse) GetNext() []byte {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *ExpediteResponse) GetBefore() uint64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+type ActivityRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Group         uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActivityRequest) Reset() {
+	*x = ActivityRequest{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActivityRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActivityRequest) ProtoMessage() {}
+
+func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
+func (*ActivityRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ActivityRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ActivityRequest) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+type ActivityResponse struct {
+	state         protoimpl.MessageState       `protogen:"open.v1"`
+	Activity      *v1.GetGroupActivityResponse `protobuf:"bytes,1,opt,name=activity,proto3" json:"activity,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActivityResponse) Reset() {
+	*x = ActivityResponse{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActivityResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActivityResponse) ProtoMessage() {}
+
+func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
+func (*ActivityResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ActivityResponse) GetActivity() *v1.GetGroupActivityResponse {
+	if x != nil {
+		return x.Activity
+	}
+	return nil
+}
+
+// AheadRequest with a repository asks for a packet's position. With a position, it asks for the packets before that position.
+type AheadRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     uint32                 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Group         uint32                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	Repo          []byte                 `protobuf:"bytes,3,opt,name=repo,proto3" json:"repo,omitempty"`
+	Sequence      uint64                 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Position      *QueuePosition         `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AheadRequest) Reset() {
+	*x = AheadRequest{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AheadRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AheadRequest) ProtoMessage() {}
+
+func (x *AheadRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AheadRequest.ProtoReflect.Descriptor instead.
+func (*AheadRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AheadRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *AheadRequest) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *AheadRequest) GetRepo() []byte {
+	if x != nil {
+		return x.Repo
+	}
+	return nil
+}
+
+func (x *AheadRequest) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *AheadRequest) GetPosition() *QueuePosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+type AheadResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Position is absent if the packet does not wait for its turn.
+	Position      *QueuePosition `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
+	Packets       uint64         `protobuf:"varint,2,opt,name=packets,proto3" json:"packets,omitempty"`
+	Capped        bool           `protobuf:"varint,3,opt,name=capped,proto3" json:"capped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AheadResponse) Reset() {
+	*x = AheadResponse{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AheadResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AheadResponse) ProtoMessage() {}
+
+func (x *AheadResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AheadResponse.ProtoReflect.Descriptor instead.
+func (*AheadResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AheadResponse) GetPosition() *QueuePosition {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+func (x *AheadResponse) GetPackets() uint64 {
+	if x != nil {
+		return x.Packets
+	}
+	return 0
+}
+
+func (x *AheadResponse) GetCapped() bool {
+	if x != nil {
+		return x.Capped
+	}
+	return false
+}
+
+// QueuePosition has the fields of a Position of package actors/repository.
+type QueuePosition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Behind        uint64                 `protobuf:"varint,1,opt,name=behind,proto3" json:"behind,omitempty"`
+	Promoted      bool                   `protobuf:"varint,2,opt,name=promoted,proto3" json:"promoted,omitempty"`
+	Priority      uint32                 `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
+	IndexMs       int64                  `protobuf:"varint,4,opt,name=index_ms,json=indexMs,proto3" json:"index_ms,omitempty"`
+	Tenant        []byte                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuePosition) Reset() {
+	*x = QueuePosition{}
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuePosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuePosition) ProtoMessage() {}
+
+func (x *QueuePosition) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_group_control_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuePosition.ProtoReflect.Descriptor instead.
+func (*QueuePosition) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_group_control_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *QueuePosition) GetBehind() uint64 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
+func (x *QueuePosition) GetPromoted() bool {
+	if x != nil {
+		return x.Promoted
+	}
+	return false
+}
+
+func (x *QueuePosition) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *QueuePosition) GetIndexMs() int64 {
+	if x != nil {
+		return x.IndexMs
+	}
+	return 0
+}
+
+func (x *QueuePosition) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
 var File_waystation_peer_v1_group_control_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_group_control_proto_rawDesc = "" +
 	"\n" +
-	"&waystation/peer/v1/group_control.proto\x12\x12waystation.peer.v1\"e\n" +
+	"&waystation/peer/v1/group_control.proto\x12\x12waystation.peer.v1\x1a\x1ewaystation/v1/waystation.proto\"e\n" +
 	"\x11CountGroupRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x1c\n" +
@@ -323,7 +815,43 @@ const file_waystation_peer_v1_group_control_proto_rawDesc = "" +
 	"\x04kind\x18\x04 \x01(\rR\x04kind\x12\x13\n" +
 	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x14\n" +
 	"\x05index\x18\x06 \x01(\x04R\x05index\"\x13\n" +
-	"\x11MarkGroupResponseBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
+	"\x11MarkGroupResponse\"\xbb\x01\n" +
+	"\x0fExpediteRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\x12\x16\n" +
+	"\x06action\x18\x03 \x01(\rR\x06action\x12\x12\n" +
+	"\x04repo\x18\x04 \x01(\fR\x04repo\x12\x1a\n" +
+	"\bsequence\x18\x05 \x01(\x04R\bsequence\x12\x14\n" +
+	"\x05after\x18\x06 \x01(\fR\x05after\x12\x16\n" +
+	"\x06before\x18\a \x01(\x04R\x06before\"\xac\x01\n" +
+	"\x10ExpediteResponse\x12\x1a\n" +
+	"\bbackoffs\x18\x01 \x01(\x04R\bbackoffs\x12\x16\n" +
+	"\x06delays\x18\x02 \x01(\x04R\x06delays\x12\x1c\n" +
+	"\tdebounces\x18\x03 \x01(\x04R\tdebounces\x12\x1a\n" +
+	"\bpromoted\x18\x04 \x01(\x04R\bpromoted\x12\x12\n" +
+	"\x04next\x18\x05 \x01(\fR\x04next\x12\x16\n" +
+	"\x06before\x18\x06 \x01(\x04R\x06before\"E\n" +
+	"\x0fActivityRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\"W\n" +
+	"\x10ActivityResponse\x12C\n" +
+	"\bactivity\x18\x01 \x01(\v2'.waystation.v1.GetGroupActivityResponseR\bactivity\"\xb1\x01\n" +
+	"\fAheadRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
+	"\x04repo\x18\x03 \x01(\fR\x04repo\x12\x1a\n" +
+	"\bsequence\x18\x04 \x01(\x04R\bsequence\x12=\n" +
+	"\bposition\x18\x05 \x01(\v2!.waystation.peer.v1.QueuePositionR\bposition\"\x80\x01\n" +
+	"\rAheadResponse\x12=\n" +
+	"\bposition\x18\x01 \x01(\v2!.waystation.peer.v1.QueuePositionR\bposition\x12\x18\n" +
+	"\apackets\x18\x02 \x01(\x04R\apackets\x12\x16\n" +
+	"\x06capped\x18\x03 \x01(\bR\x06capped\"\x92\x01\n" +
+	"\rQueuePosition\x12\x16\n" +
+	"\x06behind\x18\x01 \x01(\x04R\x06behind\x12\x1a\n" +
+	"\bpromoted\x18\x02 \x01(\bR\bpromoted\x12\x1a\n" +
+	"\bpriority\x18\x03 \x01(\rR\bpriority\x12\x19\n" +
+	"\bindex_ms\x18\x04 \x01(\x03R\aindexMs\x12\x16\n" +
+	"\x06tenant\x18\x05 \x01(\fR\x06tenantBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_waystation_peer_v1_group_control_proto_rawDescOnce sync.Once
@@ -337,19 +865,30 @@ func file_waystation_peer_v1_group_control_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_group_control_proto_rawDescData
 }
 
-var file_waystation_peer_v1_group_control_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_waystation_peer_v1_group_control_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_waystation_peer_v1_group_control_proto_goTypes = []any{
-	(*CountGroupRequest)(nil),  // 0: waystation.peer.v1.CountGroupRequest
-	(*CountGroupResponse)(nil), // 1: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupRequest)(nil),   // 2: waystation.peer.v1.MarkGroupRequest
-	(*MarkGroupResponse)(nil),  // 3: waystation.peer.v1.MarkGroupResponse
+	(*CountGroupRequest)(nil),           // 0: waystation.peer.v1.CountGroupRequest
+	(*CountGroupResponse)(nil),          // 1: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupRequest)(nil),            // 2: waystation.peer.v1.MarkGroupRequest
+	(*MarkGroupResponse)(nil),           // 3: waystation.peer.v1.MarkGroupResponse
+	(*ExpediteRequest)(nil),             // 4: waystation.peer.v1.ExpediteRequest
+	(*ExpediteResponse)(nil),            // 5: waystation.peer.v1.ExpediteResponse
+	(*ActivityRequest)(nil),             // 6: waystation.peer.v1.ActivityRequest
+	(*ActivityResponse)(nil),            // 7: waystation.peer.v1.ActivityResponse
+	(*AheadRequest)(nil),                // 8: waystation.peer.v1.AheadRequest
+	(*AheadResponse)(nil),               // 9: waystation.peer.v1.AheadResponse
+	(*QueuePosition)(nil),               // 10: waystation.peer.v1.QueuePosition
+	(*v1.GetGroupActivityResponse)(nil), // 11: waystation.v1.GetGroupActivityResponse
 }
 var file_waystation_peer_v1_group_control_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	11, // 0: waystation.peer.v1.ActivityResponse.activity:type_name -> waystation.v1.GetGroupActivityResponse
+	10, // 1: waystation.peer.v1.AheadRequest.position:type_name -> waystation.peer.v1.QueuePosition
+	10, // 2: waystation.peer.v1.AheadResponse.position:type_name -> waystation.peer.v1.QueuePosition
+	3,  // [3:3] is the sub-list for method output_type
+	3,  // [3:3] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_group_control_proto_init() }
@@ -363,7 +902,7 @@ func file_waystation_peer_v1_group_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_group_control_proto_rawDesc), len(file_waystation_peer_v1_group_control_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

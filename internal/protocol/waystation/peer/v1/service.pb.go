@@ -58,7 +58,7 @@ var File_waystation_peer_v1_service_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\n" +
-	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\xe3\x1d\n" +
+	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\x94 \n" +
 	"\x04Peer\x12I\n" +
 	"\x04Info\x12\x1f.waystation.peer.v1.InfoRequest\x1a .waystation.peer.v1.InfoResponse\x12R\n" +
 	"\aPromise\x12\".waystation.peer.v1.PromiseRequest\x1a#.waystation.peer.v1.PromiseResponse\x12I\n" +
@@ -95,6 +95,9 @@ const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"PurgeGroup\x12x\n" +
 	"\tMarkGroup\x12$.waystation.peer.v1.MarkGroupRequest\x1a%.waystation.peer.v1.MarkGroupResponse\"\x1e\xe2\xf9\x18\fGroupControl\xea\xf9\x18\n" +
 	"PurgeGroup\x12k\n" +
+	"\bActivity\x12#.waystation.peer.v1.ActivityRequest\x1a$.waystation.peer.v1.ActivityResponse\"\x14\xea\xf9\x18\x10GetGroupActivity\x12]\n" +
+	"\x05Ahead\x12 .waystation.peer.v1.AheadRequest\x1a!.waystation.peer.v1.AheadResponse\"\x0f\xea\xf9\x18\vGetPosition\x12c\n" +
+	"\bExpedite\x12#.waystation.peer.v1.ExpediteRequest\x1a$.waystation.peer.v1.ExpediteResponse\"\f\xea\xf9\x18\bRetryNow\x12k\n" +
 	"\vCountGroups\x12&.waystation.peer.v1.CountGroupsRequest\x1a'.waystation.peer.v1.CountGroupsResponse\"\v\xe2\xf9\x18\aListing\x12e\n" +
 	"\tRankRepos\x12$.waystation.peer.v1.RankReposRequest\x1a%.waystation.peer.v1.RankReposResponse\"\v\xe2\xf9\x18\aListing\x12^\n" +
 	"\vSearchRepos\x12&.waystation.peer.v1.SearchReposRequest\x1a'.waystation.peer.v1.SearchReposResponse\x12j\n" +
@@ -141,56 +144,62 @@ var file_waystation_peer_v1_service_proto_goTypes = []any{
 	(*StoredBytesRequest)(nil),         // 24: waystation.peer.v1.StoredBytesRequest
 	(*CountGroupRequest)(nil),          // 25: waystation.peer.v1.CountGroupRequest
 	(*MarkGroupRequest)(nil),           // 26: waystation.peer.v1.MarkGroupRequest
-	(*CountGroupsRequest)(nil),         // 27: waystation.peer.v1.CountGroupsRequest
-	(*RankReposRequest)(nil),           // 28: waystation.peer.v1.RankReposRequest
-	(*SearchReposRequest)(nil),         // 29: waystation.peer.v1.SearchReposRequest
-	(*CountDemandRequest)(nil),         // 30: waystation.peer.v1.CountDemandRequest
-	(*SampleFlowsRequest)(nil),         // 31: waystation.peer.v1.SampleFlowsRequest
-	(*CopyFlowsRequest)(nil),           // 32: waystation.peer.v1.CopyFlowsRequest
-	(*InspectRequest)(nil),             // 33: waystation.peer.v1.InspectRequest
-	(*ReadSamplesRequest)(nil),         // 34: waystation.peer.v1.ReadSamplesRequest
-	(*CancelRequest)(nil),              // 35: waystation.peer.v1.CancelRequest
-	(*ConfirmScrubRequest)(nil),        // 36: waystation.peer.v1.ConfirmScrubRequest
-	(*LastTimesRequest)(nil),           // 37: waystation.peer.v1.LastTimesRequest
-	(*NoteBackupRequest)(nil),          // 38: waystation.peer.v1.NoteBackupRequest
-	(*InfoResponse)(nil),               // 39: waystation.peer.v1.InfoResponse
-	(*PromiseResponse)(nil),            // 40: waystation.peer.v1.PromiseResponse
-	(*JoinResponse)(nil),               // 41: waystation.peer.v1.JoinResponse
-	(*ProposeResponse)(nil),            // 42: waystation.peer.v1.ProposeResponse
-	(*SpreadResponse)(nil),             // 43: waystation.peer.v1.SpreadResponse
-	(*ReportResponse)(nil),             // 44: waystation.peer.v1.ReportResponse
-	(*MarkFolderResponse)(nil),         // 45: waystation.peer.v1.MarkFolderResponse
-	(*WorkersResponse)(nil),            // 46: waystation.peer.v1.WorkersResponse
-	(*SlowPacketsResponse)(nil),        // 47: waystation.peer.v1.SlowPacketsResponse
-	(*DeliverResponse)(nil),            // 48: waystation.peer.v1.DeliverResponse
-	(*SpellingResponse)(nil),           // 49: waystation.peer.v1.SpellingResponse
-	(*SendToStreamResponse)(nil),       // 50: waystation.peer.v1.SendToStreamResponse
-	(*CancelToolCallResponse)(nil),     // 51: waystation.peer.v1.CancelToolCallResponse
-	(*BorrowResponse)(nil),             // 52: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerResponse)(nil),     // 53: waystation.peer.v1.NotifyBorrowerResponse
-	(*VerifyResponse)(nil),             // 54: waystation.peer.v1.VerifyResponse
-	(*AdvanceResponse)(nil),            // 55: waystation.peer.v1.AdvanceResponse
-	(*ExportResponse)(nil),             // 56: waystation.peer.v1.ExportResponse
-	(*AwaitAccessResponse)(nil),        // 57: waystation.peer.v1.AwaitAccessResponse
-	(*ShareUsageResponse)(nil),         // 58: waystation.peer.v1.ShareUsageResponse
-	(*LastOperationResponse)(nil),      // 59: waystation.peer.v1.LastOperationResponse
-	(*CountNamespaceResponse)(nil),     // 60: waystation.peer.v1.CountNamespaceResponse
-	(*AwaitDeletionResponse)(nil),      // 61: waystation.peer.v1.AwaitDeletionResponse
-	(*StoredBytesResponse)(nil),        // 62: waystation.peer.v1.StoredBytesResponse
-	(*CountGroupResponse)(nil),         // 63: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupResponse)(nil),          // 64: waystation.peer.v1.MarkGroupResponse
-	(*CountGroupsResponse)(nil),        // 65: waystation.peer.v1.CountGroupsResponse
-	(*RankReposResponse)(nil),          // 66: waystation.peer.v1.RankReposResponse
-	(*SearchReposResponse)(nil),        // 67: waystation.peer.v1.SearchReposResponse
-	(*CountDemandResponse)(nil),        // 68: waystation.peer.v1.CountDemandResponse
-	(*SampleFlowsResponse)(nil),        // 69: waystation.peer.v1.SampleFlowsResponse
-	(*CopyFlowsResponse)(nil),          // 70: waystation.peer.v1.CopyFlowsResponse
-	(*InspectResponse)(nil),            // 71: waystation.peer.v1.InspectResponse
-	(*ReadSamplesResponse)(nil),        // 72: waystation.peer.v1.ReadSamplesResponse
-	(*CancelResponse)(nil),             // 73: waystation.peer.v1.CancelResponse
-	(*ConfirmScrubResponse)(nil),       // 74: waystation.peer.v1.ConfirmScrubResponse
-	(*LastTimesResponse)(nil),          // 75: waystation.peer.v1.LastTimesResponse
-	(*NoteBackupResponse)(nil),         // 76: waystation.peer.v1.NoteBackupResponse
+	(*ActivityRequest)(nil),            // 27: waystation.peer.v1.ActivityRequest
+	(*AheadRequest)(nil),               // 28: waystation.peer.v1.AheadRequest
+	(*ExpediteRequest)(nil),            // 29: waystation.peer.v1.ExpediteRequest
+	(*CountGroupsRequest)(nil),         // 30: waystation.peer.v1.CountGroupsRequest
+	(*RankReposRequest)(nil),           // 31: waystation.peer.v1.RankReposRequest
+	(*SearchReposRequest)(nil),         // 32: waystation.peer.v1.SearchReposRequest
+	(*CountDemandRequest)(nil),         // 33: waystation.peer.v1.CountDemandRequest
+	(*SampleFlowsRequest)(nil),         // 34: waystation.peer.v1.SampleFlowsRequest
+	(*CopyFlowsRequest)(nil),           // 35: waystation.peer.v1.CopyFlowsRequest
+	(*InspectRequest)(nil),             // 36: waystation.peer.v1.InspectRequest
+	(*ReadSamplesRequest)(nil),         // 37: waystation.peer.v1.ReadSamplesRequest
+	(*CancelRequest)(nil),              // 38: waystation.peer.v1.CancelRequest
+	(*ConfirmScrubRequest)(nil),        // 39: waystation.peer.v1.ConfirmScrubRequest
+	(*LastTimesRequest)(nil),           // 40: waystation.peer.v1.LastTimesRequest
+	(*NoteBackupRequest)(nil),          // 41: waystation.peer.v1.NoteBackupRequest
+	(*InfoResponse)(nil),               // 42: waystation.peer.v1.InfoResponse
+	(*PromiseResponse)(nil),            // 43: waystation.peer.v1.PromiseResponse
+	(*JoinResponse)(nil),               // 44: waystation.peer.v1.JoinResponse
+	(*ProposeResponse)(nil),            // 45: waystation.peer.v1.ProposeResponse
+	(*SpreadResponse)(nil),             // 46: waystation.peer.v1.SpreadResponse
+	(*ReportResponse)(nil),             // 47: waystation.peer.v1.ReportResponse
+	(*MarkFolderResponse)(nil),         // 48: waystation.peer.v1.MarkFolderResponse
+	(*WorkersResponse)(nil),            // 49: waystation.peer.v1.WorkersResponse
+	(*SlowPacketsResponse)(nil),        // 50: waystation.peer.v1.SlowPacketsResponse
+	(*DeliverResponse)(nil),            // 51: waystation.peer.v1.DeliverResponse
+	(*SpellingResponse)(nil),           // 52: waystation.peer.v1.SpellingResponse
+	(*SendToStreamResponse)(nil),       // 53: waystation.peer.v1.SendToStreamResponse
+	(*CancelToolCallResponse)(nil),     // 54: waystation.peer.v1.CancelToolCallResponse
+	(*BorrowResponse)(nil),             // 55: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerResponse)(nil),     // 56: waystation.peer.v1.NotifyBorrowerResponse
+	(*VerifyResponse)(nil),             // 57: waystation.peer.v1.VerifyResponse
+	(*AdvanceResponse)(nil),            // 58: waystation.peer.v1.AdvanceResponse
+	(*ExportResponse)(nil),             // 59: waystation.peer.v1.ExportResponse
+	(*AwaitAccessResponse)(nil),        // 60: waystation.peer.v1.AwaitAccessResponse
+	(*ShareUsageResponse)(nil),         // 61: waystation.peer.v1.ShareUsageResponse
+	(*LastOperationResponse)(nil),      // 62: waystation.peer.v1.LastOperationResponse
+	(*CountNamespaceResponse)(nil),     // 63: waystation.peer.v1.CountNamespaceResponse
+	(*AwaitDeletionResponse)(nil),      // 64: waystation.peer.v1.AwaitDeletionResponse
+	(*StoredBytesResponse)(nil),        // 65: waystation.peer.v1.StoredBytesResponse
+	(*CountGroupResponse)(nil),         // 66: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupResponse)(nil),          // 67: waystation.peer.v1.MarkGroupResponse
+	(*ActivityResponse)(nil),           // 68: waystation.peer.v1.ActivityResponse
+	(*AheadResponse)(nil),              // 69: waystation.peer.v1.AheadResponse
+	(*ExpediteResponse)(nil),           // 70: waystation.peer.v1.ExpediteResponse
+	(*CountGroupsResponse)(nil),        // 71: waystation.peer.v1.CountGroupsResponse
+	(*RankReposResponse)(nil),          // 72: waystation.peer.v1.RankReposResponse
+	(*SearchReposResponse)(nil),        // 73: waystation.peer.v1.SearchReposResponse
+	(*CountDemandResponse)(nil),        // 74: waystation.peer.v1.CountDemandResponse
+	(*SampleFlowsResponse)(nil),        // 75: waystation.peer.v1.SampleFlowsResponse
+	(*CopyFlowsResponse)(nil),          // 76: waystation.peer.v1.CopyFlowsResponse
+	(*InspectResponse)(nil),            // 77: waystation.peer.v1.InspectResponse
+	(*ReadSamplesResponse)(nil),        // 78: waystation.peer.v1.ReadSamplesResponse
+	(*CancelResponse)(nil),             // 79: waystation.peer.v1.CancelResponse
+	(*ConfirmScrubResponse)(nil),       // 80: waystation.peer.v1.ConfirmScrubResponse
+	(*LastTimesResponse)(nil),          // 81: waystation.peer.v1.LastTimesResponse
+	(*NoteBackupResponse)(nil),         // 82: waystation.peer.v1.NoteBackupResponse
 }
 var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	0,  // 0: waystation.peer.v1.wire_service:extendee -> google.protobuf.MethodOptions
@@ -221,58 +230,64 @@ var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	24, // 25: waystation.peer.v1.Peer.StoredBytes:input_type -> waystation.peer.v1.StoredBytesRequest
 	25, // 26: waystation.peer.v1.Peer.CountGroup:input_type -> waystation.peer.v1.CountGroupRequest
 	26, // 27: waystation.peer.v1.Peer.MarkGroup:input_type -> waystation.peer.v1.MarkGroupRequest
-	27, // 28: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
-	28, // 29: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
-	29, // 30: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
-	30, // 31: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
-	31, // 32: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
-	32, // 33: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
-	33, // 34: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
-	34, // 35: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
-	35, // 36: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
-	36, // 37: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
-	37, // 38: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
-	38, // 39: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
-	39, // 40: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	40, // 41: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	41, // 42: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	42, // 43: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	43, // 44: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	44, // 45: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	45, // 46: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
-	46, // 47: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	47, // 48: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
-	48, // 49: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	49, // 50: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	50, // 51: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
-	51, // 52: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
-	52, // 53: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
-	53, // 54: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
-	54, // 55: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	55, // 56: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	56, // 57: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
-	57, // 58: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
-	58, // 59: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
-	59, // 60: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
-	60, // 61: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
-	61, // 62: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
-	62, // 63: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
-	63, // 64: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
-	64, // 65: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
-	65, // 66: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
-	66, // 67: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
-	67, // 68: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
-	68, // 69: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
-	69, // 70: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
-	70, // 71: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
-	71, // 72: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
-	72, // 73: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
-	73, // 74: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
-	74, // 75: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
-	75, // 76: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
-	76, // 77: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
-	40, // [40:78] is the sub-list for method output_type
-	2,  // [2:40] is the sub-list for method input_type
+	27, // 28: waystation.peer.v1.Peer.Activity:input_type -> waystation.peer.v1.ActivityRequest
+	28, // 29: waystation.peer.v1.Peer.Ahead:input_type -> waystation.peer.v1.AheadRequest
+	29, // 30: waystation.peer.v1.Peer.Expedite:input_type -> waystation.peer.v1.ExpediteRequest
+	30, // 31: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
+	31, // 32: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
+	32, // 33: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
+	33, // 34: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
+	34, // 35: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
+	35, // 36: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
+	36, // 37: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
+	37, // 38: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
+	38, // 39: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
+	39, // 40: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
+	40, // 41: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
+	41, // 42: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
+	42, // 43: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	43, // 44: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	44, // 45: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	45, // 46: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	46, // 47: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	47, // 48: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	48, // 49: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
+	49, // 50: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	50, // 51: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
+	51, // 52: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	52, // 53: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	53, // 54: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
+	54, // 55: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
+	55, // 56: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
+	56, // 57: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
+	57, // 58: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	58, // 59: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	59, // 60: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
+	60, // 61: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
+	61, // 62: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
+	62, // 63: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
+	63, // 64: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
+	64, // 65: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
+	65, // 66: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
+	66, // 67: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
+	67, // 68: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
+	68, // 69: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
+	69, // 70: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
+	70, // 71: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
+	71, // 72: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
+	72, // 73: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
+	73, // 74: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
+	74, // 75: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
+	75, // 76: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
+	76, // 77: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
+	77, // 78: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
+	78, // 79: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
+	79, // 80: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
+	80, // 81: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
+	81, // 82: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
+	82, // 83: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
+	43, // [43:84] is the sub-list for method output_type
+	2,  // [2:43] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
 	0,  // [0:2] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

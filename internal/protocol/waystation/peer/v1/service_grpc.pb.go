@@ -45,6 +45,9 @@ const (
 	Peer_StoredBytes_FullMethodName    = "/waystation.peer.v1.Peer/StoredBytes"
 	Peer_CountGroup_FullMethodName     = "/waystation.peer.v1.Peer/CountGroup"
 	Peer_MarkGroup_FullMethodName      = "/waystation.peer.v1.Peer/MarkGroup"
+	Peer_Activity_FullMethodName       = "/waystation.peer.v1.Peer/Activity"
+	Peer_Ahead_FullMethodName          = "/waystation.peer.v1.Peer/Ahead"
+	Peer_Expedite_FullMethodName       = "/waystation.peer.v1.Peer/Expedite"
 	Peer_CountGroups_FullMethodName    = "/waystation.peer.v1.Peer/CountGroups"
 	Peer_RankRepos_FullMethodName      = "/waystation.peer.v1.Peer/RankRepos"
 	Peer_SearchRepos_FullMethodName    = "/waystation.peer.v1.Peer/SearchRepos"
@@ -132,6 +135,12 @@ type PeerClient interface {
 	// MarkGroup returns once the partition has applied a seek or a purge. It may be repeated.
 	// A seek and a purge need the same permission.
 	MarkGroup(ctx context.Context, in *MarkGroupRequest, opts ...grpc.CallOption) (*MarkGroupResponse, error)
+	// Activity returns a group's leases and tenants in a partition that the callee leads.
+	Activity(ctx context.Context, in *ActivityRequest, opts ...grpc.CallOption) (*ActivityResponse, error)
+	// Ahead finds a packet's position, or counts the packets before it, in a partition that the callee leads.
+	Ahead(ctx context.Context, in *AheadRequest, opts ...grpc.CallOption) (*AheadResponse, error)
+	// Expedite ends waits or promotes a repository, in a partition that the callee leads. Both need the same permission.
+	Expedite(ctx context.Context, in *ExpediteRequest, opts ...grpc.CallOption) (*ExpediteResponse, error)
 	// CountGroups counts the work of a namespace's groups.
 	CountGroups(ctx context.Context, in *CountGroupsRequest, opts ...grpc.CallOption) (*CountGroupsResponse, error)
 	// RankRepos returns one page of a namespace's repositories.
@@ -449,6 +458,36 @@ func (c *peerClient) MarkGroup(ctx context.Context, in *MarkGroupRequest, opts .
 	return out, nil
 }
 
+func (c *peerClient) Activity(ctx context.Context, in *ActivityRequest, opts ...grpc.CallOption) (*ActivityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ActivityResponse)
+	err := c.cc.Invoke(ctx, Peer_Activity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) Ahead(ctx context.Context, in *AheadRequest, opts ...grpc.CallOption) (*AheadResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AheadResponse)
+	err := c.cc.Invoke(ctx, Peer_Ahead_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) Expedite(ctx context.Context, in *ExpediteRequest, opts ...grpc.CallOption) (*ExpediteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ExpediteResponse)
+	err := c.cc.Invoke(ctx, Peer_Expedite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) CountGroups(ctx context.Context, in *CountGroupsRequest, opts ...grpc.CallOption) (*CountGroupsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CountGroupsResponse)
@@ -642,6 +681,12 @@ type PeerServer interface {
 	// MarkGroup returns once the partition has applied a seek or a purge. It may be repeated.
 	// A seek and a purge need the same permission.
 	MarkGroup(context.Context, *MarkGroupRequest) (*MarkGroupResponse, error)
+	// Activity returns a group's leases and tenants in a partition that the callee leads.
+	Activity(context.Context, *ActivityRequest) (*ActivityResponse, error)
+	// Ahead finds a packet's position, or counts the packets before it, in a partition that the callee leads.
+	Ahead(context.Context, *AheadRequest) (*AheadResponse, error)
+	// Expedite ends waits or promotes a repository, in a partition that the callee leads. Both need the same permission.
+	Expedite(context.Context, *ExpediteRequest) (*ExpediteResponse, error)
 	// CountGroups counts the work of a namespace's groups.
 	CountGroups(context.Context, *CountGroupsRequest) (*CountGroupsResponse, error)
 	// RankRepos returns one page of a namespace's repositories.
@@ -755,6 +800,15 @@ func (UnimplementedPeerServer) CountGroup(context.Context, *CountGroupRequest) (
 }
 func (UnimplementedPeerServer) MarkGroup(context.Context, *MarkGroupRequest) (*MarkGroupResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MarkGroup not implemented")
+}
+func (UnimplementedPeerServer) Activity(context.Context, *ActivityRequest) (*ActivityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Activity not implemented")
+}
+func (UnimplementedPeerServer) Ahead(context.Context, *AheadRequest) (*AheadResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Ahead not implemented")
+}
+func (UnimplementedPeerServer) Expedite(context.Context, *ExpediteRequest) (*ExpediteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Expedite not implemented")
 }
 func (UnimplementedPeerServer) CountGroups(context.Context, *CountGroupsRequest) (*CountGroupsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CountGroups not implemented")
@@ -1256,6 +1310,60 @@ func _Peer_MarkGroup_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Activity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ActivityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Activity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Activity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Activity(ctx, req.(*ActivityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_Ahead_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AheadRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Ahead(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Ahead_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Ahead(ctx, req.(*AheadRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_Expedite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ExpediteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Expedite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Expedite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Expedite(ctx, req.(*ExpediteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_CountGroups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CountGroupsRequest)
 	if err := dec(in); err != nil {
@@ -1570,6 +1678,18 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "MarkGroup",
 			Handler:    _Peer_MarkGroup_Handler,
+		},
+		{
+			MethodName: "Activity",
+			Handler:    _Peer_Activity_Handler,
+		},
+		{
+			MethodName: "Ahead",
+			Handler:    _Peer_Ahead_Handler,
+		},
+		{
+			MethodName: "Expedite",
+			Handler:    _Peer_Expedite_Handler,
 		},
 		{
 			MethodName: "CountGroups",

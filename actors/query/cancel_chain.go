@@ -1,0 +1,136 @@
+package query
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+	"github.com/waystation/waystation/internal/protocol/wire"
+)
+
+// CancelChain is like Cancel, but also cancels the next packets that descend from the packet. It finds them by their
+// root, so it reads all later packets of the repository.
+func (h *Handler) CancelChain(ctx context.Context, repo string, name PacketName) (*peerv1.CancelResponse, error) {
+	p, w, err := h.prepareWithdrawal(ctx, repo, name, repository.LevelManaged)
+	if err != nil {
+		return nil, err
+	}
+	var first wire.Provenance
+	if w.Ref != (repository.Ref{}) {
+		raw, err := readPayload(p, w.Ref)
+		if err != nil {
+			return nil, err
+		}
+		first = wire.ProvenanceOf(raw)
+	}
+	if first.Depth > 0 {
+		return nil, refuseLaterStep(&first)
+	}
+	c := chain{repo: w.Repo, root: cmp.Or(first.InheritedAge(), wire.FormatPlace("", uint64(w.Seq))), from: w.Seq + 1}
+	resp, pending := &peerv1.CancelResponse{}, []*repository.Withdraw{w}
+	// A step may finish between the search and its cancel, and publish further steps. So the search is repeated until it
+	// finds nothing. The chain grows one step deeper with each such race, which bounds the rounds.
+	for range wire.MaxDepth + 1 {
+		steps, missed, err := c.findSteps(ctx, p)
+		if pending = append(pending, steps...); err != nil || len(pending) == 0 && !missed {
+			return resp, err
+		}
+		if err := h.cancelTogether(ctx, p, pending, w, resp); err != nil {
+			return nil, err
+		}
+		pending = nil
+	}
+	return resp, nil
+}
+
+// refuseLaterStep refuses a chain that starts at a next packet. Its descendants cannot be told from those of its siblings.
+func refuseLaterStep(x *wire.Provenance) error {
+	remedy := "cancel it without chain, or name the packet that was sent"
+	if root := wire.ParsePlace(x.InheritedAge()); root.Cluster == 0 && root.Seq != 0 {
+		remedy = fmt.Sprint("name the chain's first packet, which is packet ", root.Seq)
+	}
+	return refuse.Invalid("chain", "this packet is a later step, so nothing was cancelled: "+remedy)
+}
+
+// chain is a search for the packets with one root.
+type chain struct {
+	repo []byte
+	root string
+	from repository.Seq // where the search continues
+}
+
+// findSteps continues the search to the repository's last packet. missed is true if a packet was deleted before it could be read.
+func (c *chain) findSteps(ctx context.Context, p Partition) (steps []*repository.Withdraw, missed bool, err error) {
+	for more := true; more; {
+		page, err := storedFrom(ctx, p, string(c.repo), c.from)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, x := range page {
+			raw, err := readPayload(p, x.Ref)
+			if err != nil {
+				return nil, false, err
+			}
+			var packet wire.Packet
+			switch origin := wire.ProvenanceOf(raw); {
+			case origin.Depth > 0 && len(origin.Root) == 0:
+				return nil, false, refuse.Invalid("chain", fmt.Sprintf(
+					"packet %d is a step from an earlier version, which does not record its chain: cancel the steps one by one, without chain", x.Seqs[0]))
+			case string(origin.Root) == c.root && packet.Parse(raw) == nil:
+				steps = append(steps, &repository.Withdraw{
+					Repo: c.repo, Seq: x.Seqs[0], Ref: x.Ref, ID: bytes.Clone(packet.ID), ContentCRC: packet.CRC, Kind: bytes.Clone(packet.Kind),
+				})
+			}
+			c.from, missed = x.Seqs[0]+1, missed || raw == nil
+		}
+		more = len(page) == payloadsPerView
+	}
+	return steps, missed, nil
+}
+
+// cancelsPerEntry limits the packets that one entry cancels.
+const cancelsPerEntry = 256
+
+// cancelTogether cancels packets, and adds the outcomes to resp. first is the chain's first packet. It starts at the
+// end of the list and uses few entries, because cancelling a running packet alone would start the next one.
+func (h *Handler) cancelTogether(ctx context.Context, p Partition, list []*repository.Withdraw, first *repository.Withdraw, resp *peerv1.CancelResponse) error {
+	for _, some := range slices.Backward(slices.Collect(slices.Chunk(list, cancelsPerEntry))) {
+		for _, w := range some {
+			w.Tag = h.commandTag.Add(1)
+		}
+		outcomes, err := runCommand(ctx, p, func(e *repository.EntryBuilder) {
+			for _, w := range some {
+				e.AddCancel(w)
+			}
+		}, 0, func(res *repository.Results, _ uint64) (outcomes []*peerv1.CancelResponse, err error) {
+			outcomes = make([]*peerv1.CancelResponse, len(some))
+			for i := 0; i < len(some) && err == nil; i++ {
+				outcomes[i], err = findWithdrawal(res, some[i].Tag)
+			}
+			return outcomes, err
+		})
+		if err != nil {
+			return err
+		}
+		for i, x := range outcomes {
+			if some[i] == first {
+				resp.Sequence = x.GetSequence()
+			} else if x.GetCancelled() {
+				resp.Steps = append(resp.Steps, x.GetSequence())
+			}
+			resp.Cancelled = resp.GetCancelled() || x.GetCancelled()
+			resp.Groups, resp.Leased = sortedUnion(resp.GetGroups(), x.GetGroups()), sortedUnion(resp.GetLeased(), x.GetLeased())
+		}
+	}
+	slices.Sort(resp.GetSteps())
+	return nil
+}
+
+func sortedUnion(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}

@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/command"
+)
+
+// positionText says about how many packets are ahead of a waiting packet, and for how long. If the sequence is 0, it is
+// for the repository's next packet. The text is empty if nothing is ahead or the node does not say, as an older one cannot.
+func positionText(ctx context.Context, cmd *command.Invocation, group, repo string, sequence uint64) string {
+	x, _ := cmd.Node.GetPosition(ctx, &waystationv1.GetPositionRequest{Group: group, RepoId: repo, Sequence: sequence})
+	if x.GetAhead() == 0 {
+		return ""
+	}
+	about := "about"
+	if x.GetAtLeast() {
+		about = "at least"
+	}
+	text := fmt.Sprintf("%s %s ahead", about, command.CountOf(x.GetAhead(), "packet"))
+	if wait := x.GetWait().AsDuration(); wait > 0 {
+		text += fmt.Sprintf(", for %s %v at the present speed", about, wait)
+	}
+	return text
+}
+
+// maxPositions limits the groups for which `repo` asks for a position, because each answer involves all partitions.
+const maxPositions = 8
+
+// positionsOf returns a line for each group in which the repository waits for its turn behind other packets.
+func positionsOf(ctx context.Context, cmd *command.Invocation, repo *waystationv1.GetRepositoryResponse) (lines []string) {
+	asked := 0
+	for _, g := range repo.GetGroups() {
+		switch g.GetStatus().GetReason() {
+		case "workers_busy", "rate_limited", "budget", "max_in_flight":
+			if asked++; asked > maxPositions {
+				return lines
+			}
+			if text := positionText(ctx, cmd, g.GetGroup(), repo.GetRepoId(), 0); text != "" {
+				lines = append(lines, command.Printable(g.GetGroup())+": "+text)
+			}
+		}
+	}
+	return lines
+}

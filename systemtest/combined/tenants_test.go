@@ -1,0 +1,184 @@
+package combined
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+// sendTo sends one packet to each of n repositories. The packets' content is the tenant's name.
+func (x *team) sendTo(tenant string, n int, delay time.Duration) {
+	var sending sync.WaitGroup
+	sending.Add(n)
+	for i := range n {
+		p := &client.Packet{RepoID: fmt.Sprint(tenant, "/", i), Content: []byte(tenant), Metadata: map[string]string{"customer": tenant}, DeliverAfter: delay}
+		testkit.NoError(x.t, x.PublishAsync(x.t.Context(), p, func(_ client.Receipt, err error) {
+			defer sending.Done()
+			if err != nil {
+				x.t.Error(err)
+			}
+		}))
+	}
+	sending.Wait()
+}
+
+// floodSize is large, because a worker gets one node's packets while another node is slow to answer.
+const floodSize = 4000
+
+// besideFlood works until n packets have arrived that are not the flood's, and returns their contents. In the order of
+// arrival, they would follow their partition's half of the flood.
+func (x *team) besideFlood(n int) (contents []string) {
+	x.t.Helper()
+	for flood := 0; len(contents) < n; {
+		others := slices.DeleteFunc(x.work(50, nil), func(content string) bool { return content == "flood" })
+		if contents, flood = append(contents, others...), flood+50-len(others); flood > floodSize/3 {
+			x.t.Fatalf("only %q arrived beside %d packets of the flood", contents, flood)
+		}
+	}
+	return contents
+}
+
+func (x *team) wantOutput(want, format string, args ...any) {
+	x.t.Helper()
+	out, err := x.user.Run(x.t.Context(), strings.Fields(fmt.Sprintf(format, args...))...)
+	if out = fmt.Sprint(out, err); !strings.Contains(out, want) {
+		x.t.Errorf("%s: got %q, want %q", format, out, want)
+	}
+}
+
+func TestSmallTenantIsNotBehindAFlood(t *testing.T) {
+	t.Parallel()
+	for _, fairBy := range []string{"owner", "meta:customer"} {
+		x := newTeam(t, "--fair-by "+fairBy+" --tenant-weight paid=3")
+		x.sendTo("flood", floodSize, 0)
+		x.sendTo("paid", 10, 0)
+		testkit.Equal(t, fairBy, x.besideFlood(10), slices.Repeat([]string{"paid"}, 10))
+	}
+}
+
+func TestTenantSettingsAreCheckedAndCleared(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "")
+	x.wantOutput("requires fair_by", "group set g --tenant-weight acme=3")
+	x.wantOutput("want owner, or meta:", "group set g --fair-by customer")
+	x.wantOutput("before the first /", "group set g --fair-by owner --tenant-weight acme/api=3")
+	x.wantOutput("1 to 1000", "group set g --fair-by owner --tenant-weight acme=1001")
+	x.run("group set g --fair-by owner --tenant-weight acme=3 --tenant-weight old=2")
+	g := testkit.Must(x.UpdateGroup(t.Context(), "g", client.GroupSettings{TenantWeight: map[string]int{"old": 0, "new": 5}}))
+	testkit.Equal(t, "weights", g.Settings.TenantWeight, map[string]int{"acme": 3, "new": 5})
+	g = testkit.Must(x.UpdateGroup(t.Context(), "g", client.GroupSettings{FairBy: new("")}))
+	testkit.Equal(t, "weights without tenants", len(g.Settings.TenantWeight), 0)
+}
+
+func TestRetryEndsWaits(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "--backoff-base 1h --backoff-max 1h")
+	x.push("fails once")
+	x.work(1, func(*client.Delivery) error { return errors.New("not yet") })
+	x.sendTo("delayed", 1500, time.Hour)
+	x.wantOutput("ended 1 back-off\n", "retry --all --backoff-only --group g")
+	x.wantOutput("no wait was ended", "retry r --group g")
+	testkit.Equal(t, "after the back-off", x.work(1, nil), []string{"fails once"})
+	x.wantOutput("ended 1 delay", "retry delayed/7 --group g")
+	testkit.Equal(t, "the others", testkit.Must(x.RetryAllNow(t.Context(), "g", false)), client.EndedWaits{Delays: 1499})
+	testkit.Equal(t, "delivered", len(x.work(20, nil)), 20)
+}
+
+func TestRetryReachesAllRepositoriesOfANewGroup(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "")
+	x.sendTo("delayed", 1500, time.Hour)
+	for i, flags := range []string{"", "--repos delayed/*"} {
+		x.run("group create new%d %s", i, flags)
+		testkit.Until(t, time.Minute, time.Second, "the group's start", func() bool {
+			_, err := x.RetryAllNow(t.Context(), fmt.Sprint("new", i), false)
+			return err == nil
+		})
+		testkit.Equal(t, "the last repository", testkit.Must(x.QueuePosition(t.Context(), fmt.Sprint("new", i), "delayed/999", 0)).Queued, true)
+	}
+}
+
+func TestPromotedRepositoryOvertakesABacklog(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "")
+	x.sendTo("flood", floodSize, 0)
+	x.push("first")
+	x.push("second")
+	x.wantOutput("no packet of typo waits", "promote typo --group g")
+	x.wantOutput("promoted: r", "promote r --group g")
+	x.wantOutput("the repository is promoted", "repo r")
+	testkit.Equal(t, "the promoted packets", x.besideFlood(2), []string{"first", "second"})
+}
+
+func TestPositionCountsWhatGoesFirst(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "--fair-by owner")
+	x.sendTo("flood", 200, 0)
+	x.sendTo("later", 1, time.Hour)
+	testkit.Must(x.Publish(t.Context(), &client.Packet{RepoID: "small/api"}))
+	testkit.Must(x.Publish(t.Context(), &client.Packet{RepoID: "small/api"}))
+	position := func(repo string, sequence uint64) client.QueuePosition {
+		return testkit.Must(x.QueuePosition(t.Context(), "g", repo, sequence))
+	}
+	// The low priority puts the packet behind the whole flood, even if the group's index is still being built.
+	testkit.Must(x.Publish(t.Context(), &client.Packet{RepoID: "flood/last", Priority: client.PriorityLow}))
+	testkit.Until(t, time.Minute, 20*time.Millisecond, "the flood to be ahead", func() bool { return position("flood/last", 0).Ahead >= 200 })
+	testkit.Equal(t, "another tenant's second packet", position("small/api", 2), client.QueuePosition{Queued: true, Ahead: 1})
+	testkit.Equal(t, "a delayed packet", position("later/0", 1), client.QueuePosition{})
+	x.wantOutput("is not settled yet: about 1 packet ahead", "result small/api 2 --group g")
+	testkit.Must(x.Promote(t.Context(), "g", "flood/last"))
+	testkit.Equal(t, "after a promotion", position("flood/last", 0), client.QueuePosition{Queued: true})
+}
+
+func TestCancelledChainRunsNoFurtherStep(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "--max-batch 1")
+	x.push("cancelled")
+	x.push("kept")
+	x.work(4, func(d *client.Delivery) error { // both pushes, and one step of each
+		d.Then(client.Packet{Content: d.Content})
+		return nil
+	})
+	x.wantOutput("too late", "cancel r 1")
+	x.wantOutput("which is packet 1", "cancel r 5 --chain")
+	x.wantOutput("cancelled 1 later step in the chain of packet 1", "cancel r 1 --chain")
+	testkit.Equal(t, "repeated", testkit.Must(x.CancelChain(t.Context(), "r", "", 1)).Leased, nil)
+	x.push("last")
+	testkit.Equal(t, "contents", x.work(2, nil), []string{"kept", "last"})
+}
+
+func TestCancelledChainStartsNoWaitingStep(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "--max-batch 1")
+	x.push("first")
+	x.work(1, func(d *client.Delivery) error {
+		d.Then(slices.Repeat([]client.Packet{{Content: []byte("step")}}, 16)...)
+		return nil
+	})
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	started := make(chan string, 99)
+	var worker sync.WaitGroup
+	worker.Go(func() {
+		_ = x.Work(ctx, "g", func(revoked context.Context, d *client.Delivery) error {
+			if started <- string(d.Content); string(d.Content) == "step" {
+				<-revoked.Done()
+			}
+			return nil
+		})
+	})
+	running := <-started
+	steps := testkit.Must(x.CancelChain(ctx, "r", "", 1)).Steps
+	x.push("last")
+	testkit.Equal(t, "cancelled steps, and what started", []any{len(steps), running, <-started}, []any{16, "step", "last"})
+	stop()
+	worker.Wait()
+}
