@@ -26,8 +26,9 @@ function routes(spec) {
 
 /** Returns a group's settings that have a flag. The others are part of these, or have a button of their own. */
 function settings(spec) {
-  return Object.entries(spec.components.schemas.CreateGroupBody.properties).flatMap(([name, { type, format, "x-setting": x }]) =>
-    x?.flag ? { ...x, name, kind: format ?? String(type) } : [],
+  return Object.entries(spec.components.schemas.CreateGroupBody.properties).flatMap(
+    ([name, { type, format, additionalProperties, "x-setting": x }]) =>
+      x?.flag ? { ...x, name, kind: format ?? String(type), values: additionalProperties?.type } : [],
   );
 }
 

@@ -5,7 +5,9 @@ import "./styles/components.css";
 import "./styles/table.css";
 import { render } from "preact";
 import { App } from "./app/App";
+import { rememberZone } from "./lib/time";
 import { followLocation } from "./routes/location";
 
 followLocation();
+rememberZone();
 render(<App />, document.getElementById("console")!);

@@ -142,3 +142,22 @@ test("an export is the file of dead export, and dead import reads it", async (t)
   await node.cli("dead", "import", "downloaded.jsonl");
   assert.match(await node.cli("tail", `files/${hostile.repo}`), /^6\t.*\t2 <img/m);
 });
+
+test("times name their zone, the switch to UTC is remembered, and a filter takes seconds", async (t) => {
+  const node = await production();
+  await createGroup(node, "ci");
+  await kill(node, "ci", "timed", 1, "error");
+  const page = await open(t, node, link("dead", "", { group: "ci", since: "2020-01-01T00:00:07Z" }), { timezoneId: "Asia/Kolkata" });
+  const from = page.getByLabel(/^From/);
+  await see(page, /1 dead letter up to \d\d:\d\d:\d\d UTC\+5:30\./);
+  assert.deepEqual([await from.inputValue(), await from.getAttribute("step")], ["2020-01-01T05:30:07", "1"]);
+  await from.fill("2020-01-01T05:30:09");
+  await page.waitForURL(/since=2020-01-01T00%3A00%3A09/);
+  await see(page, "1 dead letter up to");
+  await page.getByLabel("Times in UTC").check();
+  await see(page, /up to \d\d:\d\d:\d\d UTC\./);
+  assert.equal(await from.inputValue(), "2020-01-01T00:00:09");
+  await page.reload();
+  await from.fill("2020-01-01T00:00:11");
+  await page.waitForURL(/since=2020-01-01T00%3A00%3A11/);
+});

@@ -2,7 +2,20 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Page } from "playwright-core";
 import type { Schemas } from "../src/api/call";
-import { assertAccessible, button, dialogOf, eventually, go, hostile, open, row, see, production, type TestNode } from "./harness";
+import {
+  assertAccessible,
+  button,
+  dialogOf,
+  eventually,
+  go,
+  hostile,
+  open,
+  row,
+  see,
+  shownCommand,
+  production,
+  type TestNode,
+} from "./harness";
 import { confirm, createGroup, figure, fill, groupPath, link, linkTo, pull, runShown, settle, work } from "./queue";
 
 const groupOf = (node: TestNode, name: string) => node.api<Schemas["Group"]>("GET", groupPath(name));
@@ -70,6 +83,46 @@ test("a group shows its stuck repositories, limits, variants, workers and foreca
   await see(page, `The namespace ${node.namespace} has no such group`);
 });
 
+test("a group lists what runs and its tenants, and a repository is promoted", async (t) => {
+  const node = await production();
+  await createGroup(node, "ci", { fair_by: "meta:customer", tenant_weight: { [hostile.markup]: 3 } });
+  await node.send(hostile.repo, { text: "x", metadata: { customer: hostile.markup } });
+  const [leased] = await pull(node, "ci", 1, { worker: "<b>w1" });
+  const { repo_id, sequence, lease_token } = leased!;
+  await node.api("POST", "/v1/groups/ci/output", { repo_id, sequence, lease_token, text: "compiling" });
+  await fill(node, 20, (i) => ({ repo_id: `waits/${i}`, text: "x" }));
+  const page = await open(t, node, "#/groups/ci");
+  const table = (name: string) => page.getByRole("table", { name });
+  const cells = (text: string) => row(table("Tenants"), text).getByRole("cell").allInnerTexts();
+  await see(row(table("Running now"), hostile.repoShown), "<b>w1");
+  await eventually(async () => assert.deepEqual(await cells("no tenant"), ["no tenant", "1", "0", "20"]));
+  assert.deepEqual(await cells(hostile.markup), [hostile.markup, "3", "1", "0"]);
+  await linkTo(page, /^Live output of/).click();
+  await see(page.getByRole("group", { name: "Live output" }), "compiling");
+
+  await node.send("urgent", { text: "x" });
+  await go(page, "#/repos/urgent?group=ci");
+  await see(page.getByRole("heading", { level: 1 }), "urgent");
+  await button(page, "Promote").click();
+  assert.match(await shownCommand(page), /^waystation promote urgent --group ci /);
+  await node.paste(await shownCommand(page));
+  await confirm(page, "Promote");
+  await see(page, "The repository goes first.");
+
+  // Fake an incomplete answer, because a real one needs an outage or thousands of repositories.
+  const json = {
+    running: [],
+    running_count: "0",
+    tenants: [{ name: "a", weight: 1, running: "0", waiting: "9" }],
+    capped: false,
+    unanswered: [1],
+  };
+  await page.route("**/activity", (route) => route.fulfill({ json }));
+  await go(page, "#/groups/ci");
+  await see(page, "The running packets are not known.");
+  assert.deepEqual(await cells("9"), ["a", "1", "unknown", "≥\u00a09"]);
+});
+
 test("the form sets and removes every kind of setting, and its command does the same", async (t) => {
   const node = await production();
   const page = await open(t, node, "#/groups");
@@ -94,6 +147,7 @@ test("the form sets and removes every kind of setting, and its command does the 
     Lease: "90s",
   });
   await fillIn(page, { Variant: "canary=2.5%", "Kind result TTL": "scan=2d,lint=1m", "Newest by": "meta:branch" });
+  await fillIn(page, { "Fair by": "meta:customer", "Tenant weight": "Acme, Inc.=3,small=2" });
   await dialogOf(page).getByLabel("Order policy").selectOption("park");
   await dialogOf(page).getByLabel("Stop superseded").check();
   await button(dialogOf(page), "Create").click();
@@ -112,18 +166,28 @@ test("the form sets and removes every kind of setting, and its command does the 
     variant_share: "2.5%",
     repos: ["form/*", "!form/x"],
     stop_superseded: true,
+    fair_by: "meta:customer",
+    tenant_weight: { "Acme, Inc.": 3, small: 2 },
   });
 
   for (const name of [pasted, clicked]) {
     await go(page, link("groups", name, { tab: "settings" }));
     await see(row(page, "Rate limit"), /^50\/m$/);
+    await see(row(page, "Tenant weight"), "Acme, Inc.=3,small=2");
     await button(page, "Change settings").click();
+    await fillIn(page, { "Fair by": "owner", "Tenant weight": "Acme, Inc.=5" });
     await fillIn(page, { "Rate limit": "", Variant: "", "Kind result TTL": "scan=3h", "Max batch": "4" });
     await dialogOf(page).getByLabel("Stop superseded").uncheck();
     assert.equal(await dialogOf(page).getByLabel("Repos", { exact: true }).count(), 0, "a filter cannot be changed");
     await (name === pasted ? runShown(page, node) : confirm(page, "Save"));
   }
-  await assertSame({ max_attempts: 7, max_batch: 4, kind_result_ttl: { scan: "3h0m0s" } });
+  await assertSame({
+    max_attempts: 7,
+    max_batch: 4,
+    kind_result_ttl: { scan: "3h0m0s" },
+    fair_by: "owner",
+    tenant_weight: { "Acme, Inc.": 5 },
+  });
   assert.deepEqual(
     Object.keys(await groupOf(node, clicked)).filter((key) => /^(rate_limit|variant|stop_superseded)/.test(key)),
     [],
@@ -175,7 +239,7 @@ test("a key without admin is offered no action", async (t) => {
   }
 });
 
-test("packets behind a failing one count as waiting, and the next attempt has its minutes", async (t) => {
+test("packets behind a failing one count as waiting, and Retry now ends the waits that were chosen", async (t) => {
   const node = await production();
   await createGroup(node, "ci");
   await fill(node, 12, () => ({ repo_id: "failing", text: "x" }));
@@ -187,6 +251,25 @@ test("packets behind a failing one count as waiting, and the next attempt has it
   await see(figure(page, "Waiting"), "12 for a retry");
   await go(page, "#/repos/failing");
   await see(page, /next attempt in 1 h 5\d min/);
+
+  await button(page, "Retry now").click();
+  const retryOne = await shownCommand(page);
+  await confirm(page, "Retry now");
+  await work(node, "ci", 1, { outcome: "retry", retry_after_ms: 3_600_000 });
+  await node.paste(retryOne);
+  await work(node, "ci", 1, { outcome: "retry", retry_after_ms: 3_600_000 });
+  await node.send("delayed", { text: "x", deliver_after: "1h" });
+  await go(page, "#/groups/ci");
+  await see(figure(page, "Waiting"), /./);
+  await button(page, "Retry now").click();
+  const retryAll = await shownCommand(page);
+  await confirm(page, "Retry now");
+  await see(page, "Ended 1 back-off.");
+  await node.paste(retryAll);
+  await button(page, "Retry now").click();
+  await dialogOf(page).getByLabel("Also end delays and debounces").check();
+  await confirm(page, "Retry now");
+  await see(page, "Ended 0 back-offs, 1 delay and 0 debounces.");
 });
 
 test("the commands for a first worker run with a key, in the page's namespace", async (t) => {
@@ -202,17 +285,17 @@ test("the commands for a first worker run with a key, in the page's namespace", 
   assert.match(await workOne(), /two$/);
 });
 
-test("a held group is resumed", async (t) => {
+test("a hold is ended", async (t) => {
   const node = await production();
   await createGroup(node, "ci");
   await node.send("r", { text: "x" });
   await work(node, "ci", 1, { outcome: "retry", hold_group: true, retry_after_ms: 3_600_000 });
   const page = await open(t, node, "#/repos/r");
-  await button(page, "Resume the group").waitFor();
+  await button(page, "End the hold").waitFor();
   await go(page, "#/groups/ci");
   await see(page, /^Held$/);
-  await button(page, "Resume").click();
-  await confirm(page, "Resume");
+  await button(page, "End the hold").click();
+  await confirm(page, "End the hold");
   assert.equal((await pull(node, "ci")).length, 1);
-  await button(page, "Resume").waitFor({ state: "detached" });
+  await button(page, "End the hold").waitFor({ state: "detached" });
 });

@@ -38,7 +38,9 @@ test("the lane shows each state, and a packet its metadata, errors, output and r
   await work(node, group, 1, { outcome: "done", result_text: JSON.stringify({ verdict: hostile.markup }) });
   await node.send(repo, { text: "two" });
   await work(node, group, 1, { outcome: "dead", error: text });
-  await node.send(repo, { text, packet_id: hostile.markup, metadata: { [hostile.markup]: text } });
+  const trace = "4bf92f3577b34da6a3ce929d0e0e4736";
+  const traceparent = `00-${trace}-00f067aa0ba902b7-01`;
+  await node.send(repo, { text, packet_id: hostile.markup, metadata: { [hostile.markup]: text }, traceparent });
   await work(node, group, 1, { outcome: "retry", error: text });
   const leased = await pull(node, group, 1, { worker: "<b>w1" });
   for (const packet of [{ kind: "push" }, { kind: "push" }, { deliver_after: "1h" }]) await node.send(repo, { text: "x", ...packet });
@@ -60,29 +62,47 @@ test("the lane shows each state, and a packet its metadata, errors, output and r
   await assertAccessible(page);
   await linkTo(page, "Metadata").click();
   await see(page.getByRole("definition"), textShown);
+  assert.equal(await linkTo(page, "Open the trace").getAttribute("href"), `https://traces.example/trace/${trace}`);
+  assert.equal(
+    await page
+      .locator(".copyable", { has: button(page, "Copy the trace id") })
+      .locator("code")
+      .innerText(),
+    trace,
+  );
   await linkTo(page, "Attempts").click();
   await see(page.getByRole("table", { name: "Failed attempts" }), textShown);
 
   await linkTo(page, "Output").click();
   await see(page, "No output yet");
-  const write = (offset: number, words: string) =>
+  const write = (offset: number, bytes: Buffer) =>
     node.api("POST", `${groupPath(group)}/output`, {
       repo_id: repo,
       sequence: "3",
       lease_token: leased[0]!.lease_token,
       offset,
-      text: words,
+      data: base64(bytes),
     });
-  await write(0, `${text}\n`);
-  await see(viewer(page, "Live output"), textShown);
+  // The output is divided within an escape sequence, and ends with a byte that is not UTF-8.
+  const first = Buffer.from(`${text}\n\x1b[0;1;3`);
+  const second = Buffer.from("2mafter the restart\x1b[m\xff", "latin1");
+  const outputShown = textShown.replace("\\x1b[31m", "");
+  await write(0, first);
+  await see(viewer(page, "Live output"), outputShown);
   await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().includes("/output")), setHidden(page, true)]);
   await Promise.all([page.waitForResponse("**/output?*"), setHidden(page, false)]);
   await node.kill();
   await see(page, "has not answered");
   await revive(node);
-  await eventually(() => write(Buffer.byteLength(text) + 1, "after the restart"));
+  await eventually(() => write(first.length, second));
   await see(viewer(page, "Live output"), "after the restart");
-  assert.equal(await viewer(page, "Live output").getByText(textShown).count(), 1);
+  assert.equal(await viewer(page, "Live output").getByText(outputShown).count(), 1);
+  const look = await page.getByText("after the restart", { exact: true }).evaluate((element) => {
+    const { color, fontWeight } = getComputedStyle(element);
+    return [color, fontWeight];
+  });
+  assert.deepEqual(look, ["rgb(23, 99, 60)", "700"]);
+  assert.deepEqual(await downloaded(page, () => button(page, "Download").click()), Buffer.concat([first, second]));
   await settle(node, group, leased, { outcome: "done" });
   await see(page, "The packet is done.");
 
@@ -218,6 +238,67 @@ test("send and cancel work by their buttons and by their commands", async (t) =>
   );
   await linkTo(page, "second").click();
   await see(stops(page).first(), "Delayed");
+});
+
+test("a packet is sent again once: edited, whole, or unordered", async (t) => {
+  const node = await production();
+  await createGroup(node, "ci");
+  const fields = { kind: "push", metadata: { a: hostile.markup }, cost: 7 };
+  await node.send("text", { ...fields, priority: "high", text: "one\r\ntwo", id_by_content: true });
+  await work(node, "ci", 1, { outcome: "dead", error: "a typo" });
+  const page = await open(t, node, link("repos", "text", { group: "ci" }));
+  await button(page, "Send again").click();
+  await dialogOf(page).getByLabel("Content").fill("one\nthree");
+  // The command has the dialog's id, so it stands for a first request whose answer was lost.
+  await node.paste(await shownCommand(page));
+  await button(dialogOf(page), "Send").click();
+  await see(dialogOf(page), "An earlier request has already sent it as packet 2 of text.");
+  await button(dialogOf(page), "Done").click();
+  await button(page, "Send again").click();
+  await dialogOf(page).getByLabel("Content").fill("one\nthree");
+  await button(dialogOf(page), "Send").click();
+  await dialogOf(page).getByRole("link", { name: "packet 3 of text" }).click();
+  await see(viewer(page), "three");
+  for (const sequence of [2, 3]) {
+    const copy = await stored(node, "text", sequence);
+    assert.deepEqual(copy, { ...copy, ...fields, priority: "HIGH", content: base64("one\r\nthree") });
+  }
+
+  const content = base64(gzipSync("longer than any preview ".repeat(50_000)));
+  const sent = await node.api<Schemas["Receipt"]>("POST", "/v1/repos/free/packets", { content, content_encoding: "gzip", unordered: true });
+  await go(page, link("repos", sent.repo_id, { group: "ci" }));
+  await see(page.getByRole("heading", { level: 1 }), sent.repo_id);
+  await button(page, "Send again").click();
+  await see(dialogOf(page), "is sent unchanged");
+  await button(dialogOf(page), "Send").click();
+  const [, sequence, repo] = /^packet (\d+) of (free~unordered-\w{32})$/.exec(await dialogOf(page).getByRole("link").innerText())!;
+  assert.notEqual(repo, sent.repo_id);
+  const copy = await stored(node, repo!, Number(sequence));
+  assert.deepEqual([copy.content, copy.content_encoding], [content, "GZIP"]);
+});
+
+test("a chain is cancelled from its first packet, finished or not", async (t) => {
+  const node = await production();
+  await createGroup(node, "first", { kinds: ["push"] });
+  await createGroup(node, "later");
+  for (const text of ["a", "b"]) await node.send("chain", { text, kind: "push" });
+  await work(node, "first", 2, { outcome: "done", next: [{ kind: "summary", text: "x" }] });
+  const state = async (sequence: number) => (await stored(node, "chain", sequence)).groups.find(({ group }) => group === "later")?.state;
+  const page = await open(t, node, link("repos", "chain", { group: "later", packet: "3" }));
+  await button(page, "Cancel packet").click();
+  await see(dialogOf(page), "This packet is a later step");
+  await page.keyboard.press("Escape");
+  await stops(page).first().click();
+  await see(page.getByRole("heading"), "Packet 1");
+  await button(page, "Cancel packet").click();
+  await dialogOf(page).getByLabel("Also cancel its chain").check();
+  await confirm(page, "Cancel the chain");
+  await see(page, "with 1 later step.");
+  assert.deepEqual([await state(3), await state(4)], ["cancelled", "waiting"]);
+  await go(page, link("repos", "chain", { group: "first", packet: "2" }));
+  await button(page, "Cancel the chain").click();
+  await runShown(page, node);
+  assert.equal(await state(4), "cancelled");
 });
 
 test("a long lane is paged, a limit is raised, and a parked repository is unparked", async (t) => {

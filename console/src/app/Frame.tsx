@@ -8,8 +8,8 @@ import { Icon, type IconName } from "../components/Icon";
 import { Page } from "../components/Page";
 import { Failure } from "../components/States";
 import { Text } from "../components/Text";
-import { timeOfDay } from "../lib/format";
 import { useStore } from "../lib/store";
+import { timeOfDay, utc } from "../lib/time";
 import { accessRoute } from "../routes/access";
 import { clusterRoute } from "../routes/cluster";
 import { deadRoute } from "../routes/dead";
@@ -27,6 +27,8 @@ import { SignInDialog } from "./SignIn";
 /** The layout that surrounds every page. */
 export function Frame({ viewer }: { viewer: Viewer }) {
   const here = useStore(place);
+  // Render the whole page again when the zone changes, because any part of it may show a time.
+  useStore(utc);
   const main = useRef<HTMLElement>(null);
   // pageKey does not depend on the URL's query, so that a page keeps its state when only the query changes.
   const pageKey = JSON.stringify([here.segments, currentNamespace()]);
@@ -105,6 +107,10 @@ function Account({ viewer }: { viewer: Viewer }) {
           <Text cut>{viewer.key || "none"}</Text>
         </dd>
       </dl>
+      <label class="row zone">
+        <input type="checkbox" checked={utc.value} onChange={(event) => utc.set(event.currentTarget.checked)} />
+        Times in UTC
+      </label>
       <button type="button" onClick={() => (viewer.key ? void signOut().catch(explain) : openDialog(<SignInDialog />))}>
         {viewer.key ? "Sign out" : "Sign in"}
       </button>

@@ -1,8 +1,9 @@
 import "uplot/dist/uPlot.min.css";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { duration, timeOfDay } from "../lib/format";
+import { duration } from "../lib/format";
 import { Store, useStore } from "../lib/store";
+import { timeOfDay, utc, zoneAt } from "../lib/time";
 
 export interface Series {
   label: string;
@@ -42,7 +43,7 @@ export function Chart(props: Props) {
   latest.current = props;
   const [pointed, setPointed] = useState<number | null>(null);
 
-  const look = JSON.stringify([useStore(dark), height, series.map((one) => [one.color, one.dashed])]);
+  const look = JSON.stringify([useStore(dark), useStore(utc), height, series.map((one) => [one.color, one.dashed])]);
   useLayoutEffect(() => {
     const element = box.current!;
     const chart = new uPlot({ ...options(element, () => latest.current, setPointed), width: element.clientWidth, height }, [], element);
@@ -70,7 +71,7 @@ export function Chart(props: Props) {
             </span>
           );
         })}
-        {at !== undefined && <span class="legend-time">{timeOfDay(at)}</span>}
+        <span class="legend-time">{at === undefined ? zoneAt(times.at(-1) ?? Date.now()) : timeOfDay(at)}</span>
       </div>
     </div>
   );

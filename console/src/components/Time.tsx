@@ -1,7 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
 import { nodeNow } from "../api/connection";
-import { dateTime, relative } from "../lib/format";
+import { relative } from "../lib/format";
 import { Store } from "../lib/store";
+import { dateTime } from "../lib/time";
 
 const seconds = new Store(0);
 setInterval(() => {

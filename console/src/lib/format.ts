@@ -76,20 +76,6 @@ export function relative(at: number, now: number): string {
   return at < now ? `${text} ago` : `in ${text}`;
 }
 
-const pad = (n: number) => String(n).padStart(2, "0");
-
-/** Formats a time as "14:03:09", in the browser's time zone. */
-export function timeOfDay(at: number): string {
-  const date = new Date(at);
-  return [date.getHours(), date.getMinutes(), date.getSeconds()].map(pad).join(":");
-}
-
-/** Formats a time as "2026-03-01 14:03:09", in the browser's time zone. */
-export function dateTime(at: number): string {
-  const date = new Date(at);
-  return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${timeOfDay(at)}`;
-}
-
 /** Turns a message from the node into a sentence, by capitalising it and adding a full stop. */
 export function sentence(message: string): string {
   const capital = message.replace(/^[a-z]+(?=[ ,:]|$)/, (word) => word[0]!.toUpperCase() + word.slice(1));

@@ -10,6 +10,8 @@ export interface Setting {
   help: string;
   /** The OpenAPI format of the setting, or its type if it has no format. */
   kind: string;
+  /** If the setting is a map, this is the OpenAPI type of its values. Strings are durations. */
+  values?: string;
   choices?: string[];
   /** True if the setting cannot be changed after creation. */
   fixed?: boolean;
@@ -40,8 +42,8 @@ export function textOf({ name, kind, period = "" }: Setting, answer: object): st
   if (kind === "rate") return `${values[name]!}/${shortDuration(values[period] ?? "1s").replace(/^1(?=[smh]$)/, "")}`;
   if (kind === "go-duration") return shortDuration(values[name]!);
   if (kind === "object")
-    return Object.entries(value as Texts)
-      .map(([key, duration]) => `${key}=${shortDuration(duration)}`)
+    return Object.entries(value as Record<string, string | number>)
+      .map(([key, entry]) => `${key}=${shortDuration(String(entry))}`)
       .join(",");
   return Array.isArray(value) ? value.join(",") : typeof value === "string" ? value : JSON.stringify(value);
 }
@@ -67,6 +69,19 @@ function splitPair(text: string): [string, string] {
   return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + 1)];
 }
 
+/** Reads "a=1,b=2". Only a comma after a value separates two pairs, because a key such as a tenant's name may contain commas. */
+function pairsOf(text: string): Map<string, string> {
+  const pairs = text.split(/(?<==[^,=]*),/).filter((pair) => pair.trim());
+  return new Map(pairs.map(splitPair).map(([key, value]) => [key.trim(), value.trim()]));
+}
+
+/** Returns the entries of a map that an edit has changed. A removed entry gets the value `zero`. */
+function changedPairs(before: string, after: string, zero: string): [string, string][] {
+  const [old, now] = [pairsOf(before), pairsOf(after)];
+  const removed = [...old.keys()].filter((key) => !now.has(key)).map((key): [string, string] => [key, zero]);
+  return [...removed, ...[...now].filter(([key, value]) => old.get(key) !== value)];
+}
+
 /** Returns the request body and the command flags for the settings that the user has changed. Clearing a field removes its setting. */
 export function changesOf(settings: Setting[], answer: object, texts: Texts, now: number) {
   const body: Record<string, unknown> = {};
@@ -80,10 +95,10 @@ export function changesOf(settings: Setting[], answer: object, texts: Texts, now
     if (kind === "boolean") body[name] = flags[flag] = text === "true";
     else if (kind === "array") body[name] = list(text);
     else if (kind === "object") {
-      const removed = list(before).map((pair) => [splitPair(pair)[0], "0s"] as const);
-      const pairs = new Map([...removed, ...list(text).map(splitPair)]);
-      body[name] = Object.fromEntries(pairs);
-      flags[flag] = [...pairs].map((pair) => pair.join("="));
+      const numeric = setting.values === "integer";
+      const pairs = changedPairs(before, text, numeric ? "0" : "0s");
+      body[name] = Object.fromEntries(pairs.map(([key, value]) => [key, numeric && /^\d+$/.test(value) ? Number(value) : value]));
+      flags[flag] = pairs.map((pair) => pair.join("="));
     } else if (zeros[kind] === "0" && /^\d+$/.test(text)) body[name] = Number(text);
     // The API does not accept the command line's forms "NAME=SHARE" (variant) and "-2h" (start), so convert them.
     else if (name === "variant" && text.includes("=")) [body.variant, body.variant_share] = splitPair(text);

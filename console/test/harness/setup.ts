@@ -2,7 +2,8 @@
 import type { TestContext } from "node:test";
 import { startCluster, startNode, type NodeOptions, type TestNode } from "./node";
 
-export const secured: NodeOptions = { keys: "required", tls: true, args: ["--partitions", "3"] };
+const traceUrl = "https://traces.example/trace/{trace_id}";
+export const secured: NodeOptions = { keys: "required", tls: true, args: ["--partitions", "3", "--trace-url", traceUrl] };
 
 let shared: Promise<[TestNode, ...TestNode[]]> | undefined;
 let tests = 0;

@@ -4,7 +4,8 @@ import { ActionButton, ActionDialog } from "../../components/Action";
 import { Progress, Unanswered } from "../../components/Progress";
 import { Notice } from "../../components/States";
 import { save } from "../../lib/bytes";
-import { count, dateTime, plural } from "../../lib/format";
+import { count, plural } from "../../lib/format";
+import { dateTime } from "../../lib/time";
 import { countStep, deadCommand, exportLetters, noTally, settleLetters, type Action, type Scope } from "../../services/dead";
 import { can } from "../../services/session";
 

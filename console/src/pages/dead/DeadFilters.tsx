@@ -1,6 +1,7 @@
 import { Filter } from "../../components/Fields";
 import { Icon } from "../../components/Icon";
-import { dateTime } from "../../lib/format";
+import { useStore } from "../../lib/store";
+import { fromField, toField, utc, zoneAt } from "../../lib/time";
 import { deadRoute } from "../../routes/dead";
 import type { Filter as DeadFilter } from "../../services/dead";
 
@@ -35,13 +36,15 @@ export function DeadFilters({ filter }: { filter: DeadFilter }) {
   );
 }
 
-/** The field shows the time in the browser's time zone. The URL stores it in UTC, so that a link means the same for everybody. */
+/** The field shows the time in the chosen zone. The URL stores it in UTC, so that a link means the same for everybody. */
 function TimeField({ label, value = "", onChange }: { label: string; value: string | undefined; onChange: (value: string) => void }) {
-  const local = Date.parse(value) ? dateTime(Date.parse(value)).replace(" ", "T").slice(0, -3) : "";
-  const change = (typed: string) => onChange(Date.parse(typed) ? new Date(typed).toISOString() : "");
+  const at = Date.parse(value);
+  const change = (typed: number) => onChange(Number.isNaN(typed) ? "" : new Date(typed).toISOString());
   return (
-    <label class="row muted">
-      {label} <input type="datetime-local" defaultValue={local} onChange={(event) => change(event.currentTarget.value)} />
+    <label class="row muted" key={useStore(utc)}>
+      {label}{" "}
+      <input type="datetime-local" step={1} defaultValue={toField(at)} onChange={(event) => change(fromField(event.currentTarget.value))} />
+      {zoneAt(at || Date.now())}
     </label>
   );
 }

@@ -2,10 +2,11 @@ import { useState } from "preact/hooks";
 import { call } from "../../api/call";
 import { useOnce } from "../../api/usePoll";
 import { ActionButton, ActionDialog } from "../../components/Action";
-import { TextField } from "../../components/Fields";
+import { CheckField, TextField } from "../../components/Fields";
 import { Loaded, Notice } from "../../components/States";
 import { Text } from "../../components/Text";
-import { dateTime, plural, sentence } from "../../lib/format";
+import { plural, sentence } from "../../lib/format";
+import { dateTime } from "../../lib/time";
 import { groupsRoute } from "../../routes/groups";
 import { navigate } from "../../routes/location";
 import { can } from "../../services/session";
@@ -13,8 +14,8 @@ import { can } from "../../services/session";
 export function GroupActions({ group, paused, held }: { group: string; paused: boolean; held: boolean }) {
   return (
     <>
-      <ActionButton allowed={held && !paused && can("ResumeGroup")} look="primary" dialog={() => <PauseDialog group={group} resume />}>
-        Resume
+      <ActionButton allowed={held && !paused && can("ResumeGroup")} look="primary" dialog={() => <PauseDialog group={group} resume hold />}>
+        End the hold
       </ActionButton>
       <ActionButton
         allowed={can("PauseGroup")}
@@ -22,6 +23,9 @@ export function GroupActions({ group, paused, held }: { group: string; paused: b
         dialog={() => <PauseDialog group={group} resume={paused} />}
       >
         {paused ? "Resume" : "Pause"}
+      </ActionButton>
+      <ActionButton allowed={can("RetryNow")} dialog={() => <RetryAllDialog group={group} />}>
+        Retry now
       </ActionButton>
       <ActionButton allowed={can("SeekGroup")} dialog={() => <SeekDialog group={group} />}>
         Seek
@@ -36,12 +40,13 @@ export function GroupActions({ group, paused, held }: { group: string; paused: b
   );
 }
 
-export function PauseDialog({ group, resume }: { group: string; resume: boolean }) {
+/** Pauses or resumes a group. Resuming also ends a hold; set `hold` if that is the purpose. */
+export function PauseDialog({ group, resume, hold }: { group: string; resume: boolean; hold?: boolean }) {
   const verb = resume ? "Resume" : "Pause";
   return (
     <ActionDialog
-      title={<Text>{`${verb} ${group}`}</Text>}
-      confirm={verb}
+      title={<Text>{hold ? `End the hold of ${group}` : `${verb} ${group}`}</Text>}
+      confirm={hold ? "End the hold" : verb}
       command={{ verb: `group ${verb.toLowerCase()}`, args: [group] }}
       run={() => call(`${verb}Group`, { path: { group } })}
       done={({ resumed }) =>
@@ -60,6 +65,30 @@ export function PauseDialog({ group, resume }: { group: string; resume: boolean 
           ? "The group's workers get packets again. This ends a pause, and a hold by a worker."
           : "Workers finish the packets that they hold, and get no new ones. Packets go on arriving, and their time to live and retention go on."}
       </p>
+    </ActionDialog>
+  );
+}
+
+function RetryAllDialog({ group }: { group: string }) {
+  const [delaysToo, setDelaysToo] = useState(false);
+  return (
+    <ActionDialog
+      title={<Text>{`Retry all repositories of ${group} now`}</Text>}
+      confirm="Retry now"
+      danger={delaysToo}
+      command={{ verb: "retry", flags: { all: true, group, "backoff-only": !delaysToo || undefined } }}
+      run={() => call("RetryNow", { path: { group }, body: { all: true, backoff_only: !delaysToo } })}
+      done={({ backoffs, delays, debounces }) =>
+        `Ended ${plural(backoffs, "back-off")}${delaysToo ? `, ${plural(delays, "delay")} and ${plural(debounces, "debounce")}` : ""}.`
+      }
+    >
+      <p>Each packet that is waiting after a failure is tried again now. A pause, a hold and the group's limits still apply.</p>
+      <CheckField
+        label="Also end delays and debounces"
+        hint="Packets that their senders delayed on purpose are then delivered early. This cannot be undone."
+        value={delaysToo}
+        onChange={setDelaysToo}
+      />
     </ActionDialog>
   );
 }

@@ -10,6 +10,7 @@ import { Time } from "../../components/Time";
 import { compact, count, duration, parseDuration, percent, rate, sentence } from "../../lib/format";
 import type { Group, GroupHistory } from "../../services/groups";
 import { can } from "../../services/session";
+import { Activity } from "./Activity";
 import { Age, atLeast, DeadCount, known } from "./Counts";
 import { curvesOf, waitingOf } from "./flow";
 import { SettingsDialog } from "./SettingsForm";
@@ -54,6 +55,7 @@ export function GroupStatus({ group, history }: { group: Group; history: GroupHi
         </Figure>
       </Figures>
       {can("ListStuckRepositories") && <Stuck group={group.name} />}
+      {can("GetGroupActivity") && <Activity group={group} />}
       <Charts history={history} />
       <div class="columns">
         <Limits group={group} />

@@ -1,4 +1,4 @@
-import { timeOfDay } from "../../lib/format";
+import { timeOfDay } from "../../lib/time";
 import type { FigurePoint, FiguresAnswer } from "../../services/figures";
 
 const hourMs = 3_600_000;

@@ -1,10 +1,12 @@
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { request } from "../../api/call";
 import { ApiError } from "../../api/errors";
 import { Poller } from "../../api/poller";
 import { Empty, Failure, Notice } from "../../components/States";
+import { save } from "../../lib/bytes";
 import type { PacketRef } from "../../services/repositories";
-import { TextView } from "../../viewers/TextView";
+import { parseAnsi } from "../../viewers/ansi";
+import { AnsiView } from "../../viewers/TextView";
 import { noOutput, readOutput } from "./output";
 
 /** Streams the live output while the tab is visible. If the stream ends early, a new stream resumes after the last received event. */
@@ -42,17 +44,28 @@ function useOutput({ repo, group, sequence }: PacketRef) {
 }
 
 export function LiveOutput({ packet }: { packet: PacketRef }) {
-  const { attempt, text, truncated, outcome, error } = useOutput(packet);
+  const { attempt, bytes, truncated, outcome, error } = useOutput(packet);
+  const growing = !outcome;
+  const styled = useMemo(() => parseAnsi(new TextDecoder().decode(bytes, { stream: growing }), growing), [bytes, growing]);
   return (
     <>
       {error && <Failure error={error} />}
       {truncated && <Notice>The end may be missing: the node keeps 1 MiB of output, and only for a while.</Notice>}
-      {text ? (
+      {bytes.length > 0 ? (
         <>
-          <p class="muted" role="status">
-            Attempt {attempt}. {outcome ? `The packet is ${outcome}.` : !error && "More appears as the worker writes it."}
-          </p>
-          <TextView label="Live output" text={text} follow />
+          <div class="row">
+            <p class="muted" role="status">
+              Attempt {attempt}. {outcome ? `The packet is ${outcome}.` : !error && "More appears as the worker writes it."}
+            </p>
+            <button
+              type="button"
+              class="viewer-tools"
+              onClick={() => save(`${packet.repo}-${packet.sequence}-attempt-${attempt}.log`, [bytes])}
+            >
+              Download
+            </button>
+          </div>
+          <AnsiView label="Live output" styled={styled} />
         </>
       ) : (
         !error && (

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { call, type Schemas } from "../../api/call";
+import { call } from "../../api/call";
 import { asError } from "../../api/errors";
 import { useOnce, usePoll, type Poll } from "../../api/usePoll";
 import { ActionButton } from "../../components/Action";
@@ -12,16 +12,16 @@ import { fromBase64, save } from "../../lib/bytes";
 import { bytes, sentence } from "../../lib/format";
 import { repositoryRoute } from "../../routes/repository";
 import type { Params } from "../../routes/route";
-import { lookUp, type LanePacket, type PacketRef } from "../../services/repositories";
-import { can } from "../../services/session";
+import { lookUp, wholeContent, type LanePacket, type PacketRef, type Stored } from "../../services/repositories";
+import { can, viewer } from "../../services/session";
 import { Content } from "../../viewers/Content";
 import { DeadButton } from "../dead/DeadActions";
 import { isUnsettled, stateOf } from "./causes";
 import { LiveOutput } from "./LiveOutput";
 import { CancelDialog } from "./PacketActions";
 import { Attempts, Metadata } from "./PacketFacts";
-
-type Stored = Schemas["LookupPacketResponse"];
+import { SendAgainDialog } from "./SendAgain";
+import { traceLink } from "./trace";
 
 const firstPreviewBytes = 256 << 10;
 const wholePreviewBytes = 8 << 20;
@@ -41,6 +41,11 @@ export function PacketCard({ repo, group, sequence, listed, tab, form }: Props) 
     listed ? Infinity : 5000,
   );
   const state = listed ?? single.data?.packets.find((one) => one.sequence === sequence);
+  const readable = can("LookupPacket", { repo });
+  const [preview, setPreview] = useState(firstPreviewBytes);
+  const stored = useOnce(async (signal) => (readable ? lookUp(ref, preview, signal) : undefined), [preview]);
+  const more = preview < wholePreviewBytes && (() => setPreview(wholePreviewBytes));
+  const trace = traceLink(stored.data?.traceparent, viewer()?.trace_url);
   const letters = [{ repo_id: repo, sequence }];
   const title = (
     <span class="row">
@@ -49,6 +54,11 @@ export function PacketCard({ repo, group, sequence, listed, tab, form }: Props) 
   );
   const actions = state && (
     <>
+      {trace && (
+        <a class="button" href={trace} target="_blank" rel="noreferrer">
+          Open the trace
+        </a>
+      )}
       {state.successor && (
         <a class="button" href={repositoryRoute.with({ packet: state.successor, from: "" })}>
           Go to packet {state.successor}
@@ -56,6 +66,15 @@ export function PacketCard({ repo, group, sequence, listed, tab, form }: Props) 
       )}
       {state.state === "dead" &&
         (["redrive", "discard"] as const).map((action) => <DeadButton action={action} group={group} scope={{ letters }} />)}
+      <ActionButton allowed={Boolean(stored.data?.preview) && can("Publish", { repo })} dialog={() => <SendAgainDialog {...ref} />}>
+        Send again
+      </ActionButton>
+      <ActionButton
+        allowed={state.state === "done" && !stored.data?.depth && can("CancelPacket")}
+        dialog={() => <CancelDialog {...ref} finished />}
+      >
+        Cancel the chain
+      </ActionButton>
       <ActionButton allowed={isUnsettled(state) && !state.blocks && can("CancelPacket")} dialog={() => <CancelDialog {...ref} />}>
         Cancel packet
       </ActionButton>
@@ -63,8 +82,15 @@ export function PacketCard({ repo, group, sequence, listed, tab, form }: Props) 
   );
   return (
     <Card title={title} actions={actions}>
-      {can("LookupPacket", { repo }) ? (
-        <PacketTabs packet={ref} state={state} tab={group || tab === "metadata" ? tab : "content"} form={form} />
+      {readable ? (
+        <PacketTabs
+          packet={ref}
+          state={state}
+          stored={stored}
+          more={more}
+          tab={group || tab === "metadata" ? tab : "content"}
+          form={form}
+        />
       ) : (
         <Empty title="Your key cannot read this repository's packets">Contents, metadata and errors need the permission read.</Empty>
       )}
@@ -72,9 +98,15 @@ export function PacketCard({ repo, group, sequence, listed, tab, form }: Props) 
   );
 }
 
-function PacketTabs({ packet, state, tab, form }: { packet: PacketRef; state: LanePacket | undefined } & Pick<Props, "tab" | "form">) {
-  const [preview, setPreview] = useState(firstPreviewBytes);
-  const stored = useOnce((signal) => lookUp(packet, preview, signal), [preview]);
+interface TabsProps extends Pick<Props, "tab" | "form"> {
+  packet: PacketRef;
+  state: LanePacket | undefined;
+  stored: Poll<Stored | undefined>;
+  /** Loads a longer preview of the content, if there is a longer one. */
+  more: false | (() => void);
+}
+
+function PacketTabs({ packet, state, stored, more, tab, form }: TabsProps) {
   const entry = (label: string, value: typeof tab) => ({
     label,
     href: repositoryRoute.with({ packet: packet.sequence, tab: value, form: "" }),
@@ -85,16 +117,7 @@ function PacketTabs({ packet, state, tab, form }: { packet: PacketRef; state: La
     <>
       <Tabs label="Packet" tabs={[entry("Content", "content"), entry("Metadata", "metadata"), ...ofGroup]} />
       {tab === "content" && (
-        <IfStored poll={stored}>
-          {(found) => (
-            <PacketContent
-              packet={packet}
-              found={found}
-              form={form}
-              more={preview < wholePreviewBytes && (() => setPreview(wholePreviewBytes))}
-            />
-          )}
-        </IfStored>
+        <IfStored poll={stored}>{(found) => <PacketContent packet={packet} found={found} form={form} more={more} />}</IfStored>
       )}
       {tab === "metadata" && <IfStored poll={stored}>{(found) => <Metadata packet={found} />}</IfStored>}
       {tab === "attempts" && <Attempts packet={packet} state={state} />}
@@ -104,7 +127,7 @@ function PacketTabs({ packet, state, tab, form }: { packet: PacketRef; state: La
   );
 }
 
-function IfStored({ poll, children }: { poll: Poll<Stored>; children: (found: Stored) => ComponentChildren }) {
+function IfStored({ poll, children }: { poll: Poll<Stored | undefined>; children: (found: Stored) => ComponentChildren }) {
   const gone = (
     <Empty title="The packet is no longer stored">
       A packet is deleted once all groups have settled it, unless its namespace keeps settled packets.
@@ -112,7 +135,7 @@ function IfStored({ poll, children }: { poll: Poll<Stored>; children: (found: St
   );
   return (
     <Loaded poll={poll} missing={<Empty title="The repository has no such packet" />}>
-      {(found) => (found.preview ? children(found) : gone)}
+      {(found) => (found?.preview ? children(found) : gone)}
     </Loaded>
   );
 }
@@ -125,8 +148,7 @@ function PacketContent({ packet, found, form, more }: { packet: PacketRef; found
 
   async function download() {
     setFailure(undefined);
-    const whole = truncated || encoding !== "identity" ? fromBase64((await lookUp(packet, undefined)).content ?? "") : content;
-    if (whole.length !== stored_bytes) throw new Error("The packet is no longer stored.");
+    const whole = await wholeContent(packet, found);
     save(`${packet.repo}-${packet.sequence}${{ gzip: ".gz", zstd: ".zst" }[encoding] ?? ""}`, [whole]);
   }
   const tools = (

@@ -1,31 +1,61 @@
 import { useState } from "preact/hooks";
 import { call } from "../../api/call";
+import { useOnce } from "../../api/usePoll";
 import { ActionDialog } from "../../components/Action";
 import { CheckField, SelectField, TextField } from "../../components/Fields";
 import { Notice } from "../../components/States";
 import { Text } from "../../components/Text";
 import { toBase64 } from "../../lib/bytes";
-import { bytes, sentence } from "../../lib/format";
-import type { PacketRef } from "../../services/repositories";
+import { bytes, plural, sentence } from "../../lib/format";
+import { lookUp, type PacketRef } from "../../services/repositories";
 
-export function CancelDialog({ repo, group, sequence }: PacketRef) {
+const chainMeaning = "The later steps of a chain are the next packets that workers have published for this packet.";
+
+/** Cancels a packet, and on request its chain. If the packet is `finished`, only the later steps of its chain are left to cancel. */
+export function CancelDialog({ finished = false, ...packet }: PacketRef & { finished?: boolean }) {
+  const { repo, group, sequence } = packet;
+  const laterStep = Boolean(useOnce((signal) => lookUp(packet, 1, signal), []).data?.depth);
   const [everywhere, setEverywhere] = useState(false);
-  const only = everywhere || !group ? undefined : group;
+  const [withChain, setWithChain] = useState(finished);
+  const chain = (withChain && (finished || !laterStep)) || undefined;
+  const only = everywhere || chain || !group ? undefined : group;
   return (
     <ActionDialog
-      title={`Cancel packet ${sequence}`}
-      confirm="Cancel the packet"
+      title={finished ? `Cancel the chain of packet ${sequence}` : `Cancel packet ${sequence}`}
+      confirm={chain ? "Cancel the chain" : "Cancel the packet"}
       dismiss="Keep it"
       danger
-      command={{ verb: "cancel", args: [repo, sequence], flags: { sequence: true, group: only } }}
-      run={() => call("CancelPacket", { path: { repo, packet: sequence }, query: { by: "sequence", group: only } })}
-      done={() => `Cancelled packet ${sequence}.`}
+      command={{ verb: "cancel", args: [repo, sequence], flags: { sequence: true, group: only, chain } }}
+      run={() => call("CancelPacket", { path: { repo, packet: sequence }, query: { by: "sequence", group: only, chain } })}
+      done={(answer) => {
+        if (!("cancelled" in answer && answer.cancelled))
+          return <Notice>Nothing was cancelled, because nothing was waiting or running any more.</Notice>;
+        return chain
+          ? `Cancelled the chain of packet ${sequence}, with ${plural(answer.steps?.length, "later step")}.`
+          : `Cancelled packet ${sequence}.`;
+      }}
     >
-      <p>
-        <Text>{only ? `The group ${only} does not get this packet, but other groups do.` : "No group gets this packet any more."}</Text> It
-        does not become a dead letter, and the packets behind it go on. A worker that holds it loses its lease.
-      </p>
-      {group && <CheckField label="Cancel it for all groups" value={everywhere} onChange={setEverywhere} />}
+      {finished ? (
+        <p>This cancels the packet and its later steps in all groups that have not finished them. {chainMeaning}</p>
+      ) : (
+        <>
+          <p>
+            <Text>{only ? `The group ${only} does not get this packet, but other groups do.` : "No group gets this packet any more."}</Text>{" "}
+            It does not become a dead letter, and the packets behind it go on. A worker that holds it loses its lease.
+          </p>
+          {laterStep ? (
+            <p class="hint">This packet is a later step of a chain. To cancel the whole chain, open the chain's first packet.</p>
+          ) : (
+            <CheckField
+              label="Also cancel its chain"
+              hint={`${chainMeaning} They are cancelled for all groups.`}
+              value={withChain}
+              onChange={setWithChain}
+            />
+          )}
+          {group && !chain && <CheckField label="Cancel it for all groups" value={everywhere} onChange={setEverywhere} />}
+        </>
+      )}
     </ActionDialog>
   );
 }

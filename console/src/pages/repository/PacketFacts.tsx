@@ -1,12 +1,15 @@
 import type { Schemas } from "../../api/call";
 import { useOnce } from "../../api/usePoll";
+import { Copyable } from "../../components/Copy";
 import { Fact, Facts } from "../../components/Figures";
 import { Empty, Loaded } from "../../components/States";
 import { Table } from "../../components/Table";
 import { Text } from "../../components/Text";
 import { Time } from "../../components/Time";
-import { dateTime, duration, parseDuration, plural } from "../../lib/format";
+import { duration, parseDuration, plural } from "../../lib/format";
+import { dateTime } from "../../lib/time";
 import { lookUp, type LanePacket, type PacketRef } from "../../services/repositories";
+import { traceIdOf } from "./trace";
 
 function Pairs({ pairs }: { pairs: [string, string | number | undefined][] }) {
   return (
@@ -24,6 +27,7 @@ export function Metadata({ packet }: { packet: Schemas["LookupPacketResponse"] }
   const { position, metadata = {} } = packet;
   const time = (at: string | undefined) => at && dateTime(Date.parse(at));
   const span = (text: string | undefined) => text && duration(parseDuration(text));
+  const traceId = traceIdOf(packet.traceparent);
   const fields = {
     Id: packet.packet_id,
     Kind: packet.kind,
@@ -42,6 +46,12 @@ export function Metadata({ packet }: { packet: Schemas["LookupPacketResponse"] }
       <div class="stack">
         <h3>Fields</h3>
         <Pairs pairs={Object.entries(fields).filter(([, value]) => value)} />
+        {traceId && (
+          <>
+            <h3>Trace id</h3>
+            <Copyable label="trace id">{traceId}</Copyable>
+          </>
+        )}
       </div>
       <div class="stack">
         <h3>The sender's metadata</h3>

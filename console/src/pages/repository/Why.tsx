@@ -12,7 +12,8 @@ import { can } from "../../services/session";
 import { DeadButton } from "../dead/DeadActions";
 import { DeleteGroupDialog, PauseDialog } from "../groups/GroupActions";
 import { SettingsDialog } from "../groups/SettingsForm";
-import { causeOf, reasonOf, type Remedy } from "./causes";
+import { causeOf, reasonOf, remediesOf, type Remedy } from "./causes";
+import { PromoteDialog, RetryDialog } from "./LaneActions";
 import { CancelDialog } from "./PacketActions";
 
 interface Props {
@@ -33,7 +34,7 @@ const timeWords: Record<string, [string, string]> = {
 export function Why({ repo, cursor, next }: Props) {
   const { status } = cursor;
   const cause = causeOf(reasonOf(cursor, nodeNow()));
-  const remedies = cause.remedies ?? [];
+  const remedies = remediesOf(cause, cursor);
   const [began, ends] = timeWords[status?.reason ?? ""] ?? ["began", "ends"];
   return (
     <section class={`why ${cause.tone}`} aria-label="Why">
@@ -57,8 +58,13 @@ export function Why({ repo, cursor, next }: Props) {
       {cause.advice && <p class="muted">{cause.advice}</p>}
       {remedies.includes("start") && status?.remedy && <Copyable label="command">{`waystation ${status.remedy}`}</Copyable>}
       <div class="row">
-        {remedies.map((remedy, i) => (
-          <RemedyButton key={remedy} {...{ repo, cursor, next, remedy }} settings={cause.settings} look={i === 0 ? "primary" : undefined} />
+        {remedies.map((remedy) => (
+          <RemedyButton
+            key={remedy}
+            {...{ repo, cursor, next, remedy }}
+            settings={cause.settings}
+            look={remedy === cause.remedies?.[0] ? "primary" : undefined}
+          />
         ))}
       </div>
     </section>
@@ -88,6 +94,12 @@ function RemedyButton({ repo, cursor, next, remedy, settings, look }: Props & { 
     }
     case "cancel":
       return next ? action(can("CancelPacket"), `Cancel packet ${next}`, <CancelDialog repo={repo} group={group} sequence={next} />) : null;
+    case "retry":
+      return next ? action(can("RetryNow"), "Retry now", <RetryDialog repo={repo} group={group} sequence={next} />) : null;
+    case "promote":
+      return action(can("PromoteRepository"), "Promote", <PromoteDialog repo={repo} group={group} />);
+    case "end_hold":
+      return action(can("ResumeGroup"), "End the hold", <PauseDialog group={group} resume hold />);
     case "resume":
       return action(can("ResumeGroup"), "Resume the group", <PauseDialog group={group} resume />);
     case "settings":

@@ -2,7 +2,8 @@
 import type { Tone } from "../../components/Figures";
 import type { GroupCursor, LanePacket } from "../../services/repositories";
 
-export type Remedy = "redrive" | "discard" | "letters" | "cancel" | "resume" | "settings" | "workers" | "start" | "delete";
+export type Remedy =
+  "redrive" | "discard" | "letters" | "cancel" | "retry" | "promote" | "resume" | "end_hold" | "settings" | "workers" | "start" | "delete";
 
 export interface Cause {
   tone: Tone;
@@ -36,8 +37,8 @@ const causes = new Map<string, Cause>(
     failing: {
       tone: "danger",
       label: "A packet is failing",
-      advice: "Fix the worker. If the packet is at fault, cancel it, so that the later packets go on.",
-      remedies: ["cancel", "workers"],
+      advice: "Fix the worker, and retry the packet. If the packet is at fault, cancel it, so that the later packets go on.",
+      remedies: ["retry", "cancel", "workers"],
     },
     no_worker: {
       tone: "danger",
@@ -62,14 +63,14 @@ const causes = new Map<string, Cause>(
       tone: "warning",
       label: "Delayed",
       advice:
-        "Later packets of its priority wait behind it. Cancel it to let them go on, and send delayed packets to a repository of their own.",
-      remedies: ["cancel"],
+        "Later packets of its priority wait behind it. Retry now delivers it early, and cancelling drops it. Send delayed packets to a repository of their own.",
+      remedies: ["retry", "cancel"],
     },
     held: {
       tone: "warning",
       label: "The group is held",
-      advice: "Repair the service that the workers call. Then resume the group, or wait.",
-      remedies: ["resume", "workers"],
+      advice: "Repair the service that the workers call. Then end the hold, or wait.",
+      remedies: ["end_hold", "workers"],
     },
     rate_limited: limit("At the rate limit", "rate_limit", "worker_rate"),
     budget: limit("The budget is used up", "budget"),
@@ -83,7 +84,7 @@ const causes = new Map<string, Cause>(
       advice: "Add workers, or raise their concurrency.",
       remedies: ["workers"],
     },
-    debounced: { ...limit("Waiting for newer packets", "debounce", "debounce_max"), tone: "info" },
+    debounced: { ...limit("Waiting for newer packets", "debounce", "debounce_max"), tone: "info", remedies: ["retry", "settings"] },
     moving: { tone: "info", label: "A seek or purge is on its way" },
     leased: { tone: "info", label: "At work" },
     ready: { tone: "info", label: "Ready" },
@@ -94,6 +95,13 @@ const causes = new Map<string, Cause>(
 /** Returns the description of a reason. If the reason is unknown, for example because the node is newer, its name is shown instead. */
 export function causeOf(reason: string): Cause {
   return causes.get(reason) ?? { tone: "neutral", label: reason.replaceAll("_", " ") };
+}
+
+/** Returns the remedies to offer for a cause. A failing packet can be retried only during its back-off, not during an attempt. */
+export function remediesOf({ remedies = [] }: Cause, { status, waiting }: GroupCursor): Remedy[] {
+  const timed = ["backoff", "delayed", "debounced"].includes(status?.reason ?? "");
+  const offered = remedies.filter((remedy) => remedy !== "retry" || timed);
+  return Number(waiting) > 0 ? [...offered, "promote"] : offered;
 }
 
 const longLeaseMs = 15 * 60_000;

@@ -1,12 +1,13 @@
 // Reads a packet's live output, which the node sends as server-sent events (docs/guides/live-output.md).
 import type { Schemas } from "../../api/call";
 import { ApiError } from "../../api/errors";
-import { fromBase64 } from "../../lib/bytes";
+import { fromBase64, type Bytes } from "../../lib/bytes";
 
 export interface Output {
-  /** The number of the attempt that wrote the text. It is 0 before the first attempt. */
+  /** The number of the attempt that wrote the output. It is 0 before the first attempt. */
   attempt: number;
-  text: string;
+  /** The bytes as the worker wrote them. An event may end within a character or an escape sequence. */
+  bytes: Bytes;
   truncated: boolean;
   /** The packet's last state, once it is finished. */
   outcome?: string;
@@ -14,7 +15,7 @@ export interface Output {
   lastId: string;
 }
 
-export const noOutput: Output = { attempt: 0, text: "", truncated: false, lastId: "" };
+export const noOutput: Output = { attempt: 0, bytes: new Uint8Array(), truncated: false, lastId: "" };
 
 /** Yields the output after each chunk of a stream. An incomplete last event is dropped, because the next stream repeats it. */
 export async function* readOutput(stream: ReadableStream<Uint8Array>, before: Output): AsyncGenerator<Output> {
@@ -38,10 +39,10 @@ function apply(before: Output, event: string): Output {
   const data: unknown = JSON.parse(field("data") ?? "{}");
   switch (field("event")) {
     case "attempt":
-      return { ...output, attempt: (data as Schemas["AttemptEvent"]).attempt, text: "", truncated: false };
+      return { ...output, attempt: (data as Schemas["AttemptEvent"]).attempt, bytes: noOutput.bytes, truncated: false };
     case "output": {
       const { text, data: other = "" } = data as Schemas["OutputEvent"];
-      return { ...output, text: output.text + (text ?? new TextDecoder().decode(fromBase64(other))) };
+      return { ...output, bytes: append(output.bytes, text === undefined ? fromBase64(other) : new TextEncoder().encode(text)) };
     }
     case "truncated":
       return { ...output, truncated: true };
@@ -54,4 +55,14 @@ function apply(before: Output, event: string): Output {
     default:
       return output;
   }
+}
+
+/** Appends in the spare room of the buffer, as Go's append does, so that many small events do not each copy the whole output. */
+function append(bytes: Bytes, more: Bytes): Bytes {
+  const length = bytes.length + more.length;
+  const fits = length <= bytes.buffer.byteLength;
+  const room = fits ? new Uint8Array(bytes.buffer) : new Uint8Array(2 * length);
+  if (!fits) room.set(bytes);
+  room.set(more, bytes.length);
+  return room.subarray(0, length);
 }

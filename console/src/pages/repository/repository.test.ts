@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { GroupCursor } from "../../services/repositories";
-import { causeOf, mostUrgent, reasonOf } from "./causes";
+import { causeOf, mostUrgent, reasonOf, remediesOf } from "./causes";
 import { noOutput, readOutput, type Output } from "./output";
+import { traceLink } from "./trace";
 
 const now = Date.parse("2026-12-01T08:00:00Z");
 
@@ -26,6 +27,27 @@ test("a failing packet keeps its explanation while it is tried again", () => {
 
 test("the lane that needs attention is chosen", () => {
   assert.equal(mostUrgent([cursor("idle"), cursor("paused"), cursor("blocked"), cursor("leased")], now)?.group, "blocked");
+});
+
+test("Retry now is offered while a timer runs, and Promote while packets wait", () => {
+  const offered = (reason: string, attempts: number, waiting: string) => {
+    const one = { ...cursor(reason, attempts), waiting };
+    return remediesOf(causeOf(reasonOf(one, now)), one);
+  };
+  for (const reason of ["backoff", "delayed", "debounced"]) assert.equal(offered(reason, 1, "1")[0], "retry");
+  assert.deepEqual(offered("leased", 2, "1"), ["cancel", "workers", "promote"]);
+  assert.deepEqual(offered("idle", 0, "0"), []);
+});
+
+test("only a well-formed traceparent and a web address make a link", () => {
+  const [id, span, url] = ["4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7", "https://t.example/{trace_id}?q={trace_id}"];
+  const good = `00-${id}-${span}-01`;
+  assert.equal(traceLink(good, url), `https://t.example/${id}?q=${id}`);
+  for (const address of [undefined, "", "javascript:alert('{trace_id}')"]) assert.equal(traceLink(good, address), undefined);
+  const wrongIds = ["0".repeat(32), id.toUpperCase(), id.slice(1), `../${id.slice(3)}`].map((other) => good.replace(id, other));
+  for (const bad of [undefined, ...wrongIds, `${good}\n`, ` ${good}`, `ff-${id}-${span}-01`, good.replace(span, "0".repeat(16))]) {
+    assert.equal(traceLink(bad, url), undefined, bad);
+  }
 });
 
 async function read(chunks: Uint8Array[], before: Output): Promise<Output> {
@@ -53,7 +75,13 @@ const events = [
 
 test("output is the same wherever the stream is divided, or breaks off and is continued", async () => {
   const bytes = Buffer.from(events.join(""));
-  const expected = { attempt: 2, text: "支付\n\nid: x\ufffd", truncated: false, outcome: "done", lastId: "7" };
+  const expected = {
+    attempt: 2,
+    bytes: new Uint8Array([...Buffer.from("支付\n\nid: x"), 0xff]),
+    truncated: false,
+    outcome: "done",
+    lastId: "7",
+  };
   for (let at = 0; at <= bytes.length; at++) {
     assert.deepEqual(await read([bytes.subarray(0, at), bytes.subarray(at)], noOutput), expected);
     const broken = await read([bytes.subarray(0, at)], noOutput);
