@@ -40,7 +40,9 @@ func (u *randomUser) adminLoop(rng *rand.Rand) {
 	for u.pause(rng, 20*time.Second) {
 		g := pick(rng, u.groups...)
 		u.checkNotBlockedByCost(c, pick(rng, u.repos...))
-		switch rng.IntN(8) {
+		switch rng.IntN(10) {
+		case 8, 9:
+			u.expedite(w, g)
 		case 0, 1:
 			u.redrive(rng, c, u.randomQuery(rng, g), g)
 		case 2:
@@ -83,7 +85,11 @@ func (u *randomUser) temporaryGroupLoop(rng *rand.Rand) {
 func (u *randomUser) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
 	u.ledger.mu.Lock()
 	defer u.ledger.mu.Unlock()
-	switch rng.IntN(7) {
+	switch rng.IntN(9) {
+	case 7:
+		return map[string]any{"fair_by": pick(rng, "", "owner", "meta:branch")}
+	case 8:
+		return map[string]any{"fair_by": "meta:branch", "tenant_weight": map[string]int{"main": pick(rng, 0, 3, 1000)}}
 	case 5, 6:
 		policy := pick(rng, "skip", "block", "park")
 		g.settings.everParked = g.settings.everParked || policy == "park"
@@ -102,6 +108,29 @@ func (u *randomUser) randomSettings(rng *rand.Rand, g *groupLedger) map[string]a
 		g.settings.everHadTTL = true
 		return map[string]any{"time_to_live": pick(rng, "0s", "1m", "10m")}
 	}
+}
+
+// expedite promotes a repository, or ends waits. The ledger then checks that no guarantee is broken, except the ended delays.
+func (u *randomUser) expedite(w *jsonClient, g *groupLedger) {
+	repo, path := pick(w.rng, u.repos...), "/v1/groups/"+g.name
+	var got struct {
+		Promoted bool
+		Backoffs uint64 `json:",string"`
+		Delays   uint64 `json:",string"`
+	}
+	switch w.rng.IntN(3) {
+	case 0:
+		w.request("POST", path+"/promote", map[string]any{"repo_id": repo}, &got)
+	case 1:
+		w.request("POST", path+"/retry", map[string]any{"all": true, "backoff_only": true}, &got)
+	default:
+		g.mu.Lock()
+		g.retriedUntil[repo] = time.Now().Add(callTimeout)
+		g.mu.Unlock()
+		w.request("POST", path+"/retry", map[string]any{"repo_id": repo}, &got)
+	}
+	u.countIf(got.Promoted, "promoted")
+	u.countIf(got.Backoffs+got.Delays > 0, "wait ended")
 }
 
 // randomQuery returns a random filter for dead letters.
@@ -161,7 +190,7 @@ func (u *randomUser) discard(c *client.Client, q client.DeadLetterQuery, g *grou
 func (u *randomUser) readEverything(w *jsonClient, g *groupLedger) {
 	repo := pick(w.rng, u.repos...)
 	for _, path := range []string{
-		"/v1/cluster", "/v1/groups", "/v1/groups/" + g.name, "/v1/workers", "/v1/groups/" + g.name + "/workers",
+		"/v1/cluster", "/v1/groups", "/v1/groups/" + g.name, "/v1/workers", "/v1/groups/" + g.name + "/workers", "/v1/groups/" + g.name + "/activity",
 		"/v1/groups/" + g.name + "/dead?limit=1000", "/v1/repos/" + repo, "/v1/repos/" + repo + "/packets?limit=10", "/v1/repos/" + repo + "/packets/1?by=sequence",
 	} {
 		w.request("GET", path, nil, &struct{}{}, http.StatusNotFound)

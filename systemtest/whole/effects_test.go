@@ -11,7 +11,7 @@ const seedsForAllEffects = 20
 
 // effects lists the events that must occur during the random runs. Otherwise the checks for these events would pass without testing anything.
 var effects = []string{
-	"secured cluster", "fault", "cancelled", "seek", "purge", "redrive",
+	"secured cluster", "fault", "cancelled", "seek", "purge", "redrive", "promoted", "wait ended",
 	"superseded", "superseded: in flight", "superseded: blocking", "superseded: last attempt", "superseded: next step",
 	"superseded: lower-cased name", "superseded: brought back by a seek", "replaced packets counted", "debounced", "debounce ended by its bound",
 	"rate limit reached", "budget reached", "max in flight reached", "above the budget", "stopped by a limit", "returned unstarted",

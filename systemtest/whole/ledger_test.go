@@ -163,6 +163,7 @@ type groupLedger struct {
 	leases         map[leaseKey]*handlerCall // the first handler call of each lease
 	readings       []*reading
 	redriven       bool
+	retriedUntil   map[string]time.Time // by repository: an operator may have ended the delays of the packets sent until then
 	discards       []client.DeadLetterQuery
 }
 
@@ -219,7 +220,7 @@ type handlerCall struct {
 func (u *randomUser) newGroupLedger(name string) *groupLedger {
 	return &groupLedger{
 		ledger: u.ledger, name: name, since: time.Now(), states: map[*sentPacket]*packetState{}, lastCallByRepo: map[string]*handlerCall{}, calls: map[deliveryKey]*handlerCall{},
-		leases: map[leaseKey]*handlerCall{}, settings: groupHistory{longestLease: u.cluster.machines[0].seed.Lease},
+		leases: map[leaseKey]*handlerCall{}, retriedUntil: map[string]time.Time{}, settings: groupHistory{longestLease: u.cluster.machines[0].seed.Lease},
 	}
 }
 
@@ -265,7 +266,7 @@ func (g *groupLedger) begin(ctx context.Context, worker string, lease time.Durat
 	case w.overtakenBy != nil && d.RedriveOf == 0:
 		g.violate("%s: %s comes to %s only now (token %d, context ended by: %v): %s began %v ago",
 			g.name, p, worker, d.LeaseToken, context.Cause(ctx), w.overtakenBy.packet, time.Since(w.overtakenBy.begun))
-	case d.RedriveOf == 0 && time.Now().Before(p.firstSentAt.Add(p.send.DeliverAfter-logTimeUnit)):
+	case d.RedriveOf == 0 && time.Now().Before(p.firstSentAt.Add(p.send.DeliverAfter-logTimeUnit)) && p.firstSentAt.After(g.retriedUntil[d.RepoID]):
 		g.violate("%s: %s came after %v, it was to wait for %v", g.name, p, time.Since(p.firstSentAt), p.send.DeliverAfter)
 	}
 	other = g.recordHolder(r)
