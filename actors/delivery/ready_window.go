@@ -14,8 +14,8 @@ type readyWindow struct {
 	g            *consumerGroup
 	ready        [repository.Priorities]atomic.Int32
 	total        int
-	fairness     repository.Fairness                  // only FairBy is set; the window is replaced when that setting changes
-	firstTurns   [repository.Priorities]atomic.Uint64 // see publishTurns; the values are float64 bits
+	fairness     repository.Fairness // only FairBy is set; the window is replaced when that setting changes
+	first        [repository.Priorities]firstLane
 	hasPromoted  bool
 	backfilling  bool        // a backfill command is in flight
 	backfilled   bool        // a backfill command has succeeded

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
@@ -81,23 +82,35 @@ func (g *consumerGroup) pickPromoted(cb *commandBatch) bool {
 }
 
 // earliestTurn returns the partition whose first lane of a priority has the lowest turn, or -1 if no lane is ready.
+// Among equal turns, as those of new tenants are, the lane that has waited longest goes first.
 func (g *consumerGroup) earliestTurn(priority repository.Priority) (partition int, turn float64) {
 	partition, turn = -1, math.Inf(1)
+	var sinceMs int64
 	for p := range g.windows {
-		if w := g.windows[p].Load(); w != nil && w.ready[priority].Load() > 0 {
-			if x := math.Float64frombits(w.firstTurns[priority].Load()); x < turn {
-				partition, turn = p, x
-			}
+		w := g.windows[p].Load()
+		if w == nil || w.ready[priority].Load() == 0 {
+			continue
+		}
+		first := &w.first[priority]
+		if x, ms := math.Float64frombits(first.turn.Load()), first.sinceMs.Load(); x < turn || x == turn && ms < sinceMs {
+			partition, turn, sinceMs = p, x, ms
 		}
 	}
 	return partition, turn
 }
 
-// publishTurns lets the sessions read the window's first turns without a lock. The caller holds the leader's lock.
+// firstLane describes a window's first lane of a priority. Sessions read it without a lock.
+type firstLane struct {
+	turn    atomic.Uint64 // the bits of a float64
+	sinceMs atomic.Int64
+}
+
+// publishTurns updates w.first. The caller holds the leader's lock.
 func (w *readyWindow) publishTurns() {
 	for r := range repository.Priority(repository.Priorities) {
 		if r == repository.PriorityHigh || w.fairness.FairBy != "" {
-			w.firstTurns[r].Store(math.Float64bits(w.FirstTurn(r)))
+			w.first[r].turn.Store(math.Float64bits(w.FirstTurn(r)))
+			w.first[r].sinceMs.Store(w.FirstSince(r))
 		}
 	}
 	w.setPromoted(w.FirstTurn(repository.PriorityHigh) < 0)

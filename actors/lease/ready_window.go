@@ -135,6 +135,14 @@ func (w *ReadyWindow) FirstTurn(priority repository.Priority) float64 {
 	return 0
 }
 
+// FirstSince returns the index time of the lane that Take would return, or 0 if there is none.
+func (w *ReadyWindow) FirstSince(priority repository.Priority) int64 {
+	if l := w.queues[priority].first(); l != nil {
+		return l.indexMs
+	}
+	return 0
+}
+
 // First returns the first lane of the given priority that the callback accepts, or "". The lane stays in the window.
 func (w *ReadyWindow) First(priority repository.Priority, accept func(repo string) bool) string {
 	q := &w.queues[priority]

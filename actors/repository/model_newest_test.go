@@ -57,8 +57,10 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 			testkit.Equal(t, "records left", m.records(record.TableGap, record.TableNewest, record.TableOutput, record.TableOutputPage, record.TableExpiry), make([]int, 5))
 		})
 	}
-	for _, event := range []string{"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next", "grown", "beyond the batch",
-		"back-off ended", "delay ended", "debounce ended", "promoted"} {
+	for _, event := range []string{
+		"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next", "grown", "beyond the batch",
+		"back-off ended", "delay ended", "debounce ended", "promoted",
+	} {
 		if seen[event] == 0 && seeds >= 12 && !t.Failed() {
 			t.Errorf("no seed had the event %q", event)
 		}

@@ -138,6 +138,19 @@ func TestPositionCountsWhatGoesFirst(t *testing.T) {
 	testkit.Equal(t, "after a promotion", position("flood/last", 0), client.QueuePosition{Queued: true})
 }
 
+func TestPositionCountsSmallTenantsButNoDelayedPackets(t *testing.T) {
+	t.Parallel()
+	x := newTeam(t, "--fair-by owner")
+	x.sendTo("later", 200, time.Hour)
+	var tenants uint64
+	testkit.Until(t, time.Minute, 20*time.Millisecond, "ten earlier tenants, and nothing else, to be ahead", func() bool {
+		name := fmt.Sprint("tenant", tenants)
+		x.sendTo(name, 1, 0)
+		tenants++
+		return tenants > 10 && testkit.Must(x.QueuePosition(t.Context(), "g", name+"/0", 0)).Ahead == tenants-1
+	})
+}
+
 func TestCancelledChainRunsNoFurtherStep(t *testing.T) {
 	t.Parallel()
 	x := newTeam(t, "--max-batch 1")

@@ -9,11 +9,14 @@ import (
 )
 
 // positionText says about how many packets are ahead of a waiting packet, and for how long. If the sequence is 0, it is
-// for the repository's next packet. The text is empty if nothing is ahead or the node does not say, as an older one cannot.
+// for the repository's next packet. The text is empty if the packet does not wait for its turn, or the node does not say.
 func positionText(ctx context.Context, cmd *command.Invocation, group, repo string, sequence uint64) string {
 	x, _ := cmd.Node.GetPosition(ctx, &waystationv1.GetPositionRequest{Group: group, RepoId: repo, Sequence: sequence})
-	if x.GetAhead() == 0 {
+	switch {
+	case !x.GetQueued() || x.GetAhead() == 0 && x.GetAtLeast():
 		return ""
+	case x.GetAhead() == 0:
+		return "it is among the next packets"
 	}
 	about := "about"
 	if x.GetAtLeast() {
@@ -34,7 +37,7 @@ func positionsOf(ctx context.Context, cmd *command.Invocation, repo *waystationv
 	asked := 0
 	for _, g := range repo.GetGroups() {
 		switch g.GetStatus().GetReason() {
-		case "workers_busy", "rate_limited", "budget", "max_in_flight":
+		case "no_worker", "workers_busy", "rate_limited", "budget", "max_in_flight":
 			if asked++; asked > maxPositions {
 				return lines
 			}

@@ -99,7 +99,8 @@ func (c *keyedCluster) forwardEveryKind() {
 			{"GetRepository", repo},
 		}},
 		{`"grant":{"allow":["publish","read"],"repos":["r"]}`, [][2]string{
-			{"Call", `{"packet":{"repo_id":"r"},"group":"ci","wait_ms":300}`}, {"ListDeadLetters", `{"group":"ci","repo_id":"r"}`},
+			{"Call", `{"packet":{"repo_id":"r"},"group":"ci","wait_ms":300}`},
+			{"ListDeadLetters", `{"group":"ci","repo_id":"r"}`},
 			{"GetPosition", `{"group":"ci","repo_id":"r"}`},
 		}},
 		{grantMonitor, [][2]string{{"GetRepository", repo}, {"ListRepositories", ""}, {"ListGroups", `{"counts":true}`}, {"ListWorkers", ""}}},

@@ -10,7 +10,7 @@ import (
 
 // Position is the place of a waiting packet among those of its group.
 type Position struct {
-	Queued   bool   // false if the packet does not wait for its turn: it is finished or leased, or its lane waits for a time or an operator
+	Queued   bool   // false if the packet does not wait for its turn: it is finished or leased, or its lane or group waits for a time or an operator
 	Behind   uint64 // the packets before it in its own lane
 	Promoted bool
 	Priority record.Priority
@@ -24,7 +24,7 @@ const maxPositionReads = 10_000
 // PositionOf returns the position of a packet at a log time. If seq is 0, it is for the lane's first packet that is not leased.
 func (m *View) PositionOf(id record.GroupID, repo []byte, seq record.Seq, now int64) (x Position, err error) {
 	g := m.state.Group(id)
-	if g == nil || !g.TakesRepo(string(repo)) {
+	if g == nil || g.Cfg.Paused || !g.TakesRepo(string(repo)) {
 		return x, nil
 	}
 	lane, err := m.LaneDetail(id, repo, now)
@@ -57,9 +57,6 @@ func (m *View) PositionOf(id record.GroupID, repo []byte, seq record.Seq, now in
 	return x, nil
 }
 
-// usualLease is how many packets the clients' workers get in one turn of a lane.
-const usualLease = 4
-
 // PacketsAhead estimates how many packets of other lanes in this partition will be delivered before the packet at x.
 // capped is true if the partition has more ready lanes than were read, so the estimate may be too low.
 func (m *View) PacketsAhead(id record.GroupID, x *Position, now int64) (n uint64, capped bool, err error) {
@@ -68,27 +65,59 @@ func (m *View) PacketsAhead(id record.GroupID, x *Position, now int64) (n uint64
 		return 0, false, nil
 	}
 	lanes, next, _, err := m.ReadyLanes(id, nil, now, maxPositionReads, nil)
-	var ahead, earlier float64 // lanes; earlier counts those of x's own tenant
-	others := map[string]float64{}
+	if err != nil {
+		return 0, false, err
+	}
+	var first, own, shared []LaneEvent // lanes that go first anyway, earlier lanes of x's tenant, and other tenants' lanes
+	others := map[string][]LaneEvent{}
 	for _, l := range lanes {
 		switch tenant := g.Cfg.TenantOf(l.Repo, l.Tenant); {
 		case l.Priority < x.Priority || l.Promoted:
-			ahead++
+			first = append(first, l)
 		case l.Priority > x.Priority:
 		case tenant != "" && tenant != x.Tenant:
-			others[tenant]++
+			others[tenant], shared = append(others[tenant], l), append(shared, l)
 		case l.IndexMs < x.IndexMs && tenant == "":
-			ahead++
+			first = append(first, l)
 		case l.IndexMs < x.IndexMs:
-			earlier++
+			own = append(own, l)
 		}
 	}
-	for tenant, count := range others { // another tenant gets a turn for each turn of x's tenant, by their weights
-		ahead += min(count, earlier*float64(g.Cfg.WeightOf(tenant))/float64(g.Cfg.WeightOf(x.Tenant)))
+	defer m.state.Repos.Trim()
+	var perLane [3]float64
+	for i, list := range [][]LaneEvent{first, own, shared} {
+		if perLane[i], err = m.meanTurn(g, list, max(min(usualLease, g.Cfg.MaxBatch), x.Behind)); err != nil {
+			return 0, false, err
+		}
 	}
-	perLane := min(max(float64(m.unsettledTotal(g))/float64(max(len(lanes), 1)), 1), float64(max(min(usualLease, g.Cfg.MaxBatch), x.Behind)))
-	if capped = next != nil; capped {
-		perLane = 1
+	ofTenant := float64(len(own)) * perLane[1]
+	ahead := float64(len(first))*perLane[0] + ofTenant
+	for tenant, list := range others { // another tenant gets as many packets as x's tenant, by their weights
+		share := ofTenant * float64(g.Cfg.WeightOf(tenant)) / float64(g.Cfg.WeightOf(x.Tenant))
+		if len(list) == 1 && list[0].IndexMs <= x.IndexMs { // a small tenant that was there before has an earlier turn
+			share = max(share, 1)
+		}
+		ahead += min(float64(len(list))*perLane[2], share)
 	}
-	return uint64(math.Round((ahead + earlier) * perLane)), capped, err
+	return uint64(math.Round(ahead)), next != nil, nil
+}
+
+const (
+	// usualLease is how many packets the clients' workers get in one turn of a lane.
+	usualLease = 4
+	// sampledLanes is how many lanes meanTurn reads at most.
+	sampledLanes = 32
+)
+
+// meanTurn estimates how many packets wait in each of the lanes. It counts no more than limit for a lane.
+func (m *View) meanTurn(g *state.Group, lanes []LaneEvent, limit uint64) (float64, error) {
+	var sum, n uint64
+	for i := 0; i < len(lanes); i += 1 + len(lanes)/sampledLanes {
+		r, l, err := m.state.LoadRepoLane(g, []byte(lanes[i].Repo))
+		if err != nil {
+			return 0, err
+		}
+		sum, n = sum+min(max(m.beginCount(g, r, l).Waiting, 1), limit), n+1
+	}
+	return float64(sum) / float64(max(n, 1)), nil
 }
