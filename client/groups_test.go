@@ -79,7 +79,7 @@ func TestGroupIsFoundByNameAndKeepsUnsetSettings(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		out := background(func() []any { return testkit.Values(s.Group(t.Context(), "g")) })
 		s.next("a:1", 0).send(`groups{name:"a"} groups{name:"g" version:2 settings{}}`)
-		out.expect(t, "group", &GroupInfo{Name: "g", Version: 2, Settings: GroupSettings{KindResultTTL: map[string]time.Duration{}}}, nil)
+		out.expect(t, "group", &GroupInfo{Name: "g", Version: 2, Settings: GroupSettings{KindResultTTL: map[string]time.Duration{}, TenantWeight: map[string]int{}}}, nil)
 	})
 }
 

@@ -84,6 +84,14 @@ type GroupSettings struct {
 	// TenantWeight multiplies the shares of the given tenants by 1 to 1,000. A value of 0 removes the weight. Tenants
 	// that are not in the map stay unchanged.
 	TenantWeight map[string]int
+	// These maps limit each tenant, with values such as "2", "100/h" and "40000/m,1M/d". The key "*" stands for every
+	// tenant, and other keys are exceptions. "0" means no limit, and "" removes the entry. Other entries stay unchanged.
+	TenantMaxInFlight, TenantRateLimit, TenantBudget map[string]string
+	// MoreRateLimits and MoreBudgets have up to three further windows of RateLimit and Budget, as in "500/h,1000/d".
+	// An update that sets RateLimit or Budget without them removes these windows.
+	MoreRateLimits, MoreBudgets *string
+	// Limit names a shared limit (see [Client.CreateSharedLimit]) that applies in addition; empty for none.
+	Limit *string
 }
 
 func (s *GroupSettings) proto() *waystationv1.GroupSettings {
@@ -97,6 +105,8 @@ func (s *GroupSettings) proto() *waystationv1.GroupSettings {
 		NewestBy: s.NewestBy, Debounce: durationOf(s.Debounce), DebounceMax: durationOf(s.DebounceMax), StopSuperseded: s.StopSuperseded,
 		Budget: numberOf(s.Budget), MaxInFlight: numberOf(s.MaxInFlight), RatePeriod: durationOf(s.RatePeriod), BudgetPeriod: durationOf(s.BudgetPeriod),
 		FairBy: s.FairBy, TenantWeight: map[string]uint32{},
+		TenantMaxInFlight: s.TenantMaxInFlight, TenantRateLimit: s.TenantRateLimit, TenantBudget: s.TenantBudget,
+		MoreRateLimits: s.MoreRateLimits, MoreBudgets: s.MoreBudgets, Limit: s.Limit,
 	}
 	for tenant, weight := range s.TenantWeight {
 		out.TenantWeight[tenant] = *numberOf(&weight)
@@ -121,6 +131,8 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 		NewestBy: s.NewestBy, Debounce: durationFrom(s.Debounce), DebounceMax: durationFrom(s.DebounceMax), StopSuperseded: s.StopSuperseded,
 		Budget: numberFrom(s.Budget), MaxInFlight: numberFrom(s.MaxInFlight), RatePeriod: durationFrom(s.RatePeriod), BudgetPeriod: durationFrom(s.BudgetPeriod),
 		FairBy: s.FairBy, TenantWeight: map[string]int{},
+		TenantMaxInFlight: s.TenantMaxInFlight, TenantRateLimit: s.TenantRateLimit, TenantBudget: s.TenantBudget,
+		MoreRateLimits: s.MoreRateLimits, MoreBudgets: s.MoreBudgets, Limit: s.Limit,
 	}
 	for tenant, weight := range s.TenantWeight {
 		out.TenantWeight[tenant] = int(weight)
@@ -134,8 +146,9 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 // checkKnown returns an error if an older node has ignored the filter, the pause or the tenants in s. answer is the
 // node's view of the group. Nodes that know these settings always report Paused and FairBy.
 func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
-	if (isSet(s.FairBy) || len(s.TenantWeight) > 0) && answer != nil && answer.FairBy == nil {
-		return errors.New("the node runs a version that ignores FairBy and TenantWeight, and has applied only the other settings: update all nodes")
+	tenants := isSet(s.FairBy) || len(s.TenantWeight)+len(s.TenantMaxInFlight)+len(s.TenantRateLimit)+len(s.TenantBudget) > 0
+	if (tenants || isSet(s.Limit) || isSet(s.MoreRateLimits) || isSet(s.MoreBudgets)) && answer != nil && answer.FairBy == nil {
+		return errors.New("the node runs a version that ignores tenants, shared limits and further windows, and has applied only the other settings: update all nodes")
 	}
 	needed := len(s.Repos)+len(s.Kinds) > 0 || s.Paused != nil && *s.Paused
 	if !needed || answer == nil || answer.Paused != nil {

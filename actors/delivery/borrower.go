@@ -82,7 +82,7 @@ func (pl *partitionLeader) reviewLimits(groups []repository.GroupConfig) {
 			return nil
 		})
 		pl.mu.Lock()
-		b, l := pl.borrowers[id], pl.lenders[id]
+		b, l := pl.borrowers[id], pl.lenders[groups[i].Pool()]
 		pl.mu.Unlock()
 		if b == nil && needed {
 			b = pl.borrowerFor(id)

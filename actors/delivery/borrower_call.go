@@ -109,7 +109,7 @@ func (c *homeCall) stop() {
 func (d *Service) callHome(ctx context.Context, q *peerv1.BorrowRequest) (x lease.ShareAnswer, err error) {
 	out, local := &peerv1.BorrowResponse{}, true
 	if d.cfg.CallLeader != nil {
-		local, err = d.cfg.CallLeader(ctx, d.homeOf(q.GetGroup()).partition.ID(), peerv1.Peer_Borrow_FullMethodName, q, out)
+		local, err = d.cfg.CallLeader(ctx, d.homeOf(poolOf(q)).partition.ID(), peerv1.Peer_Borrow_FullMethodName, q, out)
 	}
 	if local {
 		out, err = d.Borrow(ctx, q)
@@ -127,20 +127,28 @@ func (d *Service) callHome(ctx context.Context, q *peerv1.BorrowRequest) (x leas
 	return x, nil
 }
 
-func (d *Service) homeOf(group uint32) *partitionLeader {
-	return d.leaders[repository.HomeOf(repository.GroupID(group), len(d.leaders))]
+func (d *Service) homeOf(p repository.Pool) *partitionLeader {
+	return d.leaders[p.Home(len(d.leaders))]
+}
+
+func poolOf(q *peerv1.BorrowRequest) repository.Pool {
+	if q.GetSharedLimit() != 0 {
+		return repository.Pool{Shared: q.GetSharedLimit()}
+	}
+	return repository.Pool{Group: repository.GroupID(q.GetGroup())}
 }
 
 func encodeRequest(q *lease.ShareRequest) *peerv1.BorrowRequest {
 	x := *q
 	return &peerv1.BorrowRequest{
-		Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:], Overdrawn: x.Overdrawn,
+		SharedLimit: x.Pool.Shared, Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:], Overdrawn: x.Overdrawn,
 		Ticket: x.Ticket, Queued: x.Queued, Lacks: uint32(x.Lacks), Last: x.Last, Priority: uint32(x.Priority) + 1, More: x.More,
 	}
 }
 
 func decodeRequest(q *peerv1.BorrowRequest) (x lease.ShareRequest, err error) {
 	x = lease.ShareRequest{
+		Group: repository.GroupID(q.GetGroup()), Pool: poolOf(q),
 		Used: amountOf(q.GetUsed()), Need: amountOf(q.GetNeed()), Want: amountOf(q.GetWant()), Cap: amountOf(q.GetCap()),
 		Ticket: q.GetTicket(), Queued: q.GetQueued(), Lacks: repository.Resource(q.GetLacks()), Last: q.GetLast(),
 		Priority: repository.PriorityNormal, More: q.GetMore(),

@@ -149,7 +149,7 @@ func TestBlockedAndIdleGroupsWriteNothing(t *testing.T) {
 func TestPartitionWithALowerLimitThanItsHomeWritesLittle(t *testing.T) {
 	withLimits(t, time.Millisecond, perMinute(50), func(t *testing.T, d *deliveryHarness) {
 		c, _ := d.groups.Group("g")
-		repo := d.reposIn(repository.HomeOf(c.ID, 8)+1, 1)[0]
+		repo := d.reposIn(c.Pool().Home(8)+1, 1)[0]
 		c.RateLimit, c.Version = 5, c.Version+1
 		d.command(d.partition(repo), func(e *repository.EntryBuilder) { e.AddSetGroup(&c) })
 		d.send(repo, 10)

@@ -100,8 +100,11 @@ func (cb *commandBatch) submit() {
 		op.leader.partition.Settle(&op.cmd, op.onDone)
 	}
 	for i, op := range cb.grants {
-		cb.grants[i] = nil
-		op.leader.partition.Grant(&op.cmd, op.onDone)
+		if cb.grants[i] = nil; op.tenant != "" {
+			op.w.g.gate.submit(op)
+		} else {
+			op.leader.partition.Grant(&op.cmd, op.onDone)
+		}
 	}
 	cb.sendReplies()
 	cb.recordSpans()

@@ -40,7 +40,7 @@ func (h *Connection) Sticky() bool { return h.s.g.cfg.Load().Strategy == reposit
 
 // Limited reports whether the group has a rate limit, a budget or a limit on packets in flight. If so, the worker should get no more
 // packets than it runs at once, because a packet counts against these limits as soon as it is granted.
-func (h *Connection) Limited() bool { return hasLimits(h.s.g.cfg.Load()) }
+func (h *Connection) Limited() bool { return h.s.g.cfg.Load().HasLimits() }
 
 // GroupLeaseMs returns the group's default lease length.
 func (h *Connection) GroupLeaseMs() uint32 { return uint32(h.s.g.cfg.Load().LeaseMs) }

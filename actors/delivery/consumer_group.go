@@ -25,6 +25,7 @@ type consumerGroup struct {
 	readyByPriority  [repository.Priorities]atomic.Int64 // readyLanes by priority
 	turns            priorityTurns
 	tenants          tenantTurns
+	gate             tenantGate
 	promotedWindows  atomic.Int32                         // the windows whose first lane is promoted
 	nextPartition    [repository.Priorities]atomic.Uint32 // for each priority, the partition at which pickLanes starts
 	onDemandSessions atomic.Int32                         // connected sessions that are on-demand
@@ -55,6 +56,7 @@ func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 		service: d, id: cfg.ID, windows: make([]atomic.Pointer[readyWindow], len(d.leaders)), sessions: map[string]*session{},
 	}
 	g.limiter.g = g
+	g.gate = tenantGate{g: g, wakeup: make(chan struct{}, 1), claims: map[string][]*tenantClaim{}}
 	g.variants = &variantRouter{g: g, presence: map[string]*variantPresence{}, matched: map[string]struct{}{}}
 	g.setConfig(&cfg)
 	return g
@@ -66,6 +68,7 @@ func (g *consumerGroup) setConfig(cfg *repository.GroupConfig) {
 	old := g.cfg.Swap(cfg)
 	g.limiter.setLimit(pacedRate(cfg))
 	g.tenants.setWeights(cfg.Fairness)
+	g.gate.recheckAll()
 	if old != nil && old.Paused && !cfg.Paused {
 		g.service.spawnLocked(func() { g.wake(wakeAll) }) // waking a session takes the service's lock
 	}
@@ -74,8 +77,6 @@ func (g *consumerGroup) setConfig(cfg *repository.GroupConfig) {
 // isPaused reports whether the group's sessions must not request grants. Its windows go on
 // collecting lanes, so that deliveries start at once when the group is resumed.
 func (g *consumerGroup) isPaused() bool { return g.cfg.Load().Paused }
-
-func hasLimits(c *repository.GroupConfig) bool { return c.RateLimit|c.Budget|c.MaxInFlight != 0 }
 
 // acquireSession returns the named session with a new reference, and creates it if necessary. It
 // returns nil once the group is stopped.

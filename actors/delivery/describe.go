@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/repository"
 )
 
 // DescribeWorkers adds to each lane the workers that could lease it, and the limits that delay
@@ -32,6 +33,9 @@ func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) 
 		if g != nil {
 			f.VariantServes, f.GroupLimited = g.variants.route.Load() != nil, g.limiter.exhausted()
 			g.describeSessions(f)
+			if x := g.gate.status(f.Group.TenantOf(f.Repo, f.Lane.Tenant), d.leaderOf(f.Repo)); x.Waits && f.Limit.Resource != repository.ResourceTrials {
+				f.Limit = x
+			}
 		}
 	}
 }

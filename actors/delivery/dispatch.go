@@ -160,7 +160,7 @@ func (g *consumerGroup) splitByPriority(want int, dst []lease.PriorityShare) []l
 	case 1:
 		return append(dst, lease.PriorityShare{Priority: only, Lanes: min(want, ready[only])})
 	}
-	if hasLimits(g.cfg.Load()) { // pick one lane, because keepTurn can restore only one turn if a limit refuses the lanes
+	if g.cfg.Load().HasLimits() { // pick one lane, because keepTurn can restore only one turn if a limit refuses the lanes
 		want = 1
 	}
 	g.turns.mu.Lock()

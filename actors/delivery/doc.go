@@ -6,6 +6,7 @@
 //
 //	dispatch.go       which worker gets a repository
 //	tenants.go        which tenant's turn it is, and promoted repositories
+//	tenant_*.go       the limits of each tenant
 //	leader.go         the goroutine of a led partition
 //	leader_leases.go  deadlines, expiry, and loading leases after an election
 //	leader_pages.go   reading the ready index into memory

@@ -13,7 +13,7 @@ import (
 // sessions rule it out, because they need an Ask first and would always lose to the others.
 func (g *consumerGroup) wantsEarlyGrants() bool {
 	c := g.cfg.Load()
-	if _, paced := c.WorkerRates(); paced > 0 || c.Paused || hasLimits(c) || c.DebounceMs > 0 || c.Strategy == repository.Sticky {
+	if _, paced := c.WorkerRates(); paced > 0 || c.Paused || c.HasLimits() || c.DebounceMs > 0 || c.Strategy == repository.Sticky {
 		return false
 	}
 	if g.onDemandSessions.Load() > 0 || g.readyLanes.Load() > 0 || g.variants.route.Load() != nil {

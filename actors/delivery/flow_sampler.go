@@ -100,18 +100,20 @@ func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 		if stable, variant := g.stableWork.take(s.seconds), g.variantWork.take(s.seconds); stable != nil || variant != nil {
 			s.of(g.id).Stable, s.of(g.id).Variant = stable, variant
 		}
-		if c := g.cfg.Load(); c.RateLimit|c.Budget != 0 {
-			f.sampleLimits(g.id, s)
+		if c := g.cfg.Load(); c.RateLimit|c.Budget != 0 || c.Further != nil {
+			f.sampleLimits(g.id, c.OwnLimits(), s)
 		}
 	}
 	out.Groups = slices.AppendSeq(out.Groups, maps.Values(s.groups))
 	return out
 }
 
-func (f *FlowSampler) sampleLimits(id repository.GroupID, s *flowSample) {
+// sampleLimits adds the use of the group's rate limit and budget with the shortest period.
+func (f *FlowSampler) sampleLimits(id repository.GroupID, own repository.LimitSet, s *flowSample) {
+	shortest := func(kind repository.Resource) repository.Resource { return append(own.Positions(kind), kind)[0] }
 	for _, pl := range f.d.leaders {
 		_, a := pl.limitStatus(id)
-		if packets, cost := a.Used[repository.ResourcePackets], a.Used[repository.ResourceCost]; packets|cost != 0 {
+		if packets, cost := a.Used[shortest(repository.ResourcePackets)], a.Used[shortest(repository.ResourceCost)]; packets|cost != 0 {
 			s.of(id).RateUsed += packets
 			s.of(id).BudgetUsed += cost
 		}

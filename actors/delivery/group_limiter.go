@@ -35,10 +35,11 @@ type throttledSession struct {
 // pacedRate returns the group's rate limit if the limit's period is at most one second. Otherwise it returns 0. A limit
 // that has a longer period is not paced, because API providers allow such a limit to be used in one burst.
 func pacedRate(c *repository.GroupConfig) uint64 {
-	if c.RatePeriodMs > 1000 {
-		return 0
+	own := c.OwnLimits()
+	if list := own.Windows(repository.ResourcePackets); len(list) > 0 && list[0].Period <= 1000 {
+		return list[0].Most
 	}
-	return c.RateLimit
+	return 0
 }
 
 // setExact records whether the partitions enforce the cluster-wide limit. If they do, this node may use the full rate.

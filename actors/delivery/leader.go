@@ -59,7 +59,7 @@ type partitionLeader struct {
 	termCtx   context.Context // cancelled when the term ends, which stops the borrowers and lenders
 	cancel    context.CancelFunc
 	borrowers map[repository.GroupID]*borrower
-	lenders   map[repository.GroupID]*lender
+	lenders   map[repository.Pool]*lender
 	requests  uint64 // the number of requests that the borrowers have sent
 
 	nextRoundAt time.Duration
@@ -84,7 +84,7 @@ func (pl *partitionLeader) beginTerm(term uint64) {
 	pl.term, pl.stop, pl.loopEnded = term, stop, ended
 	pl.endLoansLocked()
 	pl.termCtx, pl.cancel = context.WithCancel(pl.service.ctx)
-	pl.borrowers, pl.lenders = map[repository.GroupID]*borrower{}, map[repository.GroupID]*lender{}
+	pl.borrowers, pl.lenders = map[repository.GroupID]*borrower{}, map[repository.Pool]*lender{}
 	pl.mu.Unlock()
 	ok := pl.service.spawn(func() {
 		defer close(ended)

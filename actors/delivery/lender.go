@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -14,24 +13,26 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
-// lender divides a group's cluster-wide limits among the partitions that ask for a part. It runs for one term, on the leader of the one
+// lender divides the cluster-wide limits of a group, or of all groups that share a limit, among the partitions that ask for a part. It runs for one term, on the leader of the one
 // partition that manages these limits. Its goroutine runs only while requests arrive. borrower.go has the protocol.
 type lender struct {
 	pl     *partitionLeader
-	group  repository.GroupID
+	pool   repository.Pool
 	ctx    context.Context // cancelled when the term ends
 	wakeup chan struct{}
 
-	// accounts caches each partition's loan, which takes a read of all loans to compute. Only the method run uses the cache.
-	accounts map[repository.PartitionID]repository.Lender
-
 	mu      sync.Mutex // may be locked inside Partition.View
 	queue   lease.Lender
-	callers map[repository.PartitionID]*caller
+	callers map[callerKey]*caller
 	running bool
 }
 
-// caller describes the latest Borrow call from one partition.
+type callerKey struct {
+	group     repository.GroupID
+	partition repository.PartitionID
+}
+
+// caller describes the latest Borrow call from one partition for one group.
 type caller struct {
 	term, number uint64
 	at           time.Duration
@@ -52,7 +53,7 @@ func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.
 	if err != nil || int(q.GetPartition()) >= len(d.leaders) {
 		return nil, refusedLoan
 	}
-	l := d.homeOf(q.GetGroup()).lenderFor(repository.GroupID(q.GetGroup()))
+	l := d.homeOf(request.Pool).lenderFor(request.Pool)
 	if l == nil {
 		return nil, refuse.NotLeader
 	}
@@ -70,25 +71,26 @@ func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.
 	}
 }
 
-func (pl *partitionLeader) lenderFor(id repository.GroupID) *lender {
+func (pl *partitionLeader) lenderFor(pool repository.Pool) *lender {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
-	l := pl.lenders[id]
+	l := pl.lenders[pool]
 	if l == nil && pl.term != 0 {
-		l = &lender{pl: pl, group: id, ctx: pl.termCtx, wakeup: make(chan struct{}, 1), callers: map[repository.PartitionID]*caller{}}
-		pl.lenders[id] = l
+		l = &lender{pl: pl, pool: pool, ctx: pl.termCtx, wakeup: make(chan struct{}, 1), callers: map[callerKey]*caller{}}
+		pl.lenders[pool] = l
 	}
 	return l
 }
 
 // put queues a request. It returns false if a newer request from the same partition has already arrived.
 func (l *lender) put(p repository.PartitionID, q *lease.ShareRequest, c *caller) bool {
+	key := callerKey{q.Group, p}
 	l.mu.Lock()
-	if old := l.callers[p]; old != nil && (old.term > c.term || old.term == c.term && old.number > c.number) {
+	if old := l.callers[key]; old != nil && (old.term > c.term || old.term == c.term && old.number > c.number) {
 		l.mu.Unlock()
 		return false
 	}
-	l.callers[p] = c
+	l.callers[key] = c
 	l.queue.Put(p, q)
 	start := !l.running
 	l.running = true
@@ -103,7 +105,6 @@ func (l *lender) put(p repository.PartitionID, q *lease.ShareRequest, c *caller)
 // run proposes loans and answers requests, until no partition sends requests any more.
 func (l *lender) run() {
 	var proposed []repository.Lend
-	l.accounts = map[repository.PartitionID]repository.Lender{}
 	auditedAt := l.pl.service.mono() - auditEvery
 	for l.ctx.Err() == nil {
 		if now := l.pl.service.mono(); now-auditedAt >= auditEvery {
@@ -117,9 +118,6 @@ func (l *lender) run() {
 					e.AddLend(&lends[i])
 				}
 			})
-			for i := range lends {
-				delete(l.accounts, lends[i].Partition)
-			}
 			if err == nil {
 				proposed = lends
 				continue
@@ -139,35 +137,49 @@ func (l *lender) run() {
 	}
 }
 
+// homes returns the loans of all groups of the pool. The caller holds l.mu.
+func (l *lender) homes(m *repository.View) ([]repository.Home, error) {
+	for key := range l.callers {
+		switch c, known := m.GroupByID(key.group); {
+		case known && c.Pool() == l.pool:
+			if homes, err := m.Homes(key.group, l.pl.service.cfg.NowMs()); len(homes) > 0 || err != nil {
+				return homes, err
+			}
+		case known:
+			continue
+		}
+		if l.pool.Shared == 0 { // the group is not active here yet, so nothing is free
+			return []repository.Home{{Group: key.group}}, nil
+		}
+	}
+	return nil, nil
+}
+
 // plan answers each open call whose answer has changed or that has waited long enough. It returns the commands to propose, and the delay
 // until plan must be called again.
 func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error) {
 	now, nowMs := l.pl.service.mono(), l.pl.service.cfg.NowMs()
 	wait = auditEvery
 	err = l.pl.partition.View(func(m *repository.View) error {
-		own, err := m.Lender(l.group, l.pl.partition.ID(), nowMs)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		stored, err := l.homes(m)
 		if err != nil {
 			return err
 		}
-		if left := own.Loan.Hold.UntilMs - nowMs; left > 0 {
-			wait = min(wait, time.Duration(left)*time.Millisecond)
+		homes := make([]*lease.Home, len(stored))
+		for i := range stored {
+			h := &stored[i]
+			if left := h.Blank.Hold.UntilMs - nowMs; left > 0 {
+				wait = min(wait, time.Duration(left)*time.Millisecond)
+			}
+			homes[i] = &lease.Home{Group: h.Group, Joins: h.Blank.Joins, Limit: h.Limit, Free: h.Free(), Overdrawn: h.Overdrawn(), Account: h.Account}
+			homes[i].Limit[repository.ResourceTrials] = 0
 		}
-		home := lease.Home{Group: l.group, Limit: limitsOf(m, l.group), Free: own.Free, Overdrawn: own.Overdrawn}
-		for r, share := range own.Loan.Share() { // subtract the home partition's own debt, which own.Free still includes
-			home.Free[r] -= min(home.Free[r], max(own.Used[r], share)-share)
-		}
-		home.Account = func(p repository.PartitionID) (repository.Loan, repository.Amount) {
-			x, failed := l.account(m, p, own.Loan.Hold)
-			err = cmp.Or(err, failed)
-			return x.Loan, x.Used
-		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
 		var replies []lease.Reply
-		if lends, replies = l.queue.Plan(&home); err == nil {
-			l.reply(replies, now)
-		}
-		return err
+		lends, replies = l.queue.Plan(homes...)
+		l.reply(replies, now)
+		return nil
 	})
 	return lends, wait, err
 }
@@ -176,65 +188,37 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 func (l *lender) reply(replies []lease.Reply, now time.Duration) {
 	for i := range replies {
 		x := &replies[i]
-		if c := l.callers[x.Partition]; c.answer != nil && (x.Due || now-c.at >= pollWait-auditEvery) {
+		if c := l.callers[callerKey{x.Group, x.Partition}]; c.answer != nil && (x.Due || now-c.at >= pollWait-auditEvery) {
 			c.answer <- x.ShareAnswer
 			if c.answer = nil; c.last {
-				l.queue.Remove(x.Partition)
+				l.queue.Remove(x.Group, x.Partition)
 			}
 		}
 	}
-}
-
-func limitsOf(m *repository.View, id repository.GroupID) repository.Amount {
-	c, _ := m.GroupByID(id)
-	return configuredLimits(&c)
-}
-
-func configuredLimits(c *repository.GroupConfig) repository.Amount {
-	return repository.Amount{repository.ResourcePackets: c.RateLimit, repository.ResourceCost: c.Budget, repository.ResourceSlots: c.MaxInFlight}
-}
-
-// account returns a partition's loan, from the cache if possible. It reads the loan again if the group's hold has changed. It also
-// does so if the partition has reported using more than it borrowed, because such a report expires.
-func (l *lender) account(m *repository.View, p repository.PartitionID, hold repository.Hold) (x repository.Lender, err error) {
-	x, ok := l.accounts[p]
-	if ok && x.Loan.Hold == hold && x.Used == (repository.Amount{}) {
-		return x, nil
-	}
-	if x, err = m.Lender(l.group, p, l.pl.service.cfg.NowMs()); err == nil {
-		l.accounts[p] = x
-	}
-	return x, err
 }
 
 // audit notifies the partitions that have borrowed a part of the limits but have stopped calling. This can happen if a partition's leader
 // was replaced before it learned of a loan, or before it could report that it had returned a loan.
 func (l *lender) audit() {
 	d := l.pl.service
-	var silent []*partitionLeader
-	err := l.pl.partition.View(func(m *repository.View) error {
-		a, _ := m.Allowance(l.group, d.cfg.NowMs())
+	var silent []callerKey
+	_ = l.pl.partition.View(func(m *repository.View) error { // ignore the error, because lender.plan gets it too
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		for _, pl := range d.leaders {
-			if c := l.callers[pl.partition.ID()]; c != nil && (!c.last || c.answer != nil) {
-				continue
-			}
-			x, err := l.account(m, pl.partition.ID(), a.Loan.Hold)
-			if err != nil {
-				return err
-			}
-			if x.Loan.Share() != (repository.Amount{}) {
-				silent = append(silent, pl)
+		homes, err := l.homes(m)
+		for i := range homes {
+			for _, pl := range d.leaders {
+				key := callerKey{homes[i].Group, pl.partition.ID()}
+				loan, _ := homes[i].Account(key.partition)
+				if c := l.callers[key]; (c == nil || c.last && c.answer == nil) && loan.Share() != (repository.Amount{}) {
+					silent = append(silent, key)
+				}
 			}
 		}
-		return nil
+		return err
 	})
-	if err != nil {
-		return // ignore the error, because lender.plan gets it too
-	}
-	for _, pl := range silent {
-		d.spawn(func() { _ = d.notify(l.ctx, pl, l.group, repository.Hold{}) }) // after an error, the next audit retries
+	for _, key := range silent {
+		d.spawn(func() { _ = d.notify(l.ctx, d.leaders[key.partition], key.group, repository.Hold{}) }) // after an error, the next audit retries
 	}
 }
 
@@ -243,10 +227,10 @@ func (l *lender) rest() bool {
 	now := l.pl.service.mono()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for p, c := range l.callers {
+	for key, c := range l.callers {
 		if now-c.at >= callerExpiry {
-			delete(l.callers, p)
-			l.queue.Remove(p)
+			delete(l.callers, key)
+			l.queue.Remove(key.group, key.partition)
 		}
 	}
 	l.running = len(l.callers) > 0

@@ -37,7 +37,7 @@ func (pl *partitionLeader) limitStatus(id repository.GroupID) (x diagnosis.Limit
 		})
 	}
 	if !x.Waits && paced && w.g.limiter.exhausted() {
-		x = diagnosis.Limit{Waits: true, Resource: repository.ResourcePackets}
+		x = diagnosis.Paced(w.g.cfg.Load())
 	}
 	return x, a
 }
@@ -53,7 +53,7 @@ func (b *borrower) status(a *repository.Allowance) (x diagnosis.Limit) {
 		x.Resource, x.Waits = a.Lacks(uint64(waiting.Cost))
 		x.Unanswered = b.pl.service.mono()-b.waitSince >= verdictWait
 	}
-	if x.Waits && x.Resource <= repository.ResourceCost {
+	if x.Waits && x.Resource.HasPeriod() {
 		x.UntilMs = a.FreesAtMs
 	}
 	return x
@@ -66,7 +66,7 @@ func (pl *partitionLeader) groupsWithoutSlots() map[repository.GroupID]bool {
 	full := map[repository.GroupID]bool{}
 	for id, b := range pl.borrowers {
 		b.mu.Lock()
-		if lacks, ok := b.core.Queued(); ok && lacks == repository.ResourceSlots {
+		if lacks, ok := b.core.Queued(); ok && lacks.Kind() == repository.ResourceSlots {
 			full[id] = true
 		}
 		b.mu.Unlock()
@@ -100,7 +100,7 @@ func (c *limitCollector) Describe(ch chan<- *prometheus.Desc) {
 func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, g := range c.d.allGroups() {
 		cfg := g.cfg.Load()
-		if !hasLimits(cfg) && !g.everHeld.Load() {
+		if !cfg.HasLimits() && !g.everHeld.Load() {
 			continue
 		}
 		var waits [repository.Resources]float64
@@ -114,14 +114,17 @@ func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 				used[r] += n
 			}
 		}
-		for i, limit := range configuredLimits(cfg) {
-			r := repository.Resource(i)
-			if limit > 0 || r == repository.ResourceTrials {
-				c.limited.Send(ch, prometheus.GaugeValue, waits[r], cfg.Name, r.String())
+		fullest, waiting := map[string]float64{}, map[string]float64{repository.ResourceTrials.String(): waits[repository.ResourceTrials]}
+		for r, limit := range cfg.AllLimits() { // the windows of one limit share a label
+			if name := repository.Resource(r).String(); limit.Most > 0 {
+				fullest[name], waiting[name] = max(fullest[name], float64(used[r])/float64(limit.Most)), max(waiting[name], waits[r])
 			}
-			if limit > 0 {
-				c.used.Send(ch, prometheus.GaugeValue, float64(used[r])/float64(limit), cfg.Name, r.String())
-			}
+		}
+		for name, x := range waiting {
+			c.limited.Send(ch, prometheus.GaugeValue, x, cfg.Name, name)
+		}
+		for name, x := range fullest {
+			c.used.Send(ch, prometheus.GaugeValue, x, cfg.Name, name)
 		}
 	}
 }

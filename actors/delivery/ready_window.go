@@ -43,7 +43,7 @@ func (w *readyWindow) addPage(lanes []repository.LaneEvent) (added []repository.
 	added = lanes[:0]
 	for i := range lanes {
 		e := &lanes[i]
-		if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.routeToVariant(e.Repo, e.Priority) && w.Fill(e) {
+		if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); (w.IsParked(e.Tenant) || !w.routeToVariant(e.Repo, e.Priority)) && w.Fill(e) {
 			added = append(added, *e)
 		}
 	}
@@ -111,10 +111,10 @@ func (w *readyWindow) Add(e repository.LaneEvent, nowMs int64) (grown bool) {
 	if e.Promoted {
 		priority = repository.PriorityHigh
 	}
-	if e.ReadyMs <= nowMs && w.routeToVariant(e.Repo, priority) {
+	e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant)
+	if e.ReadyMs <= nowMs && !w.IsParked(e.Tenant) && w.routeToVariant(e.Repo, priority) {
 		return false
 	}
-	e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant)
 	return w.ReadyWindow.Add(&e, nowMs)
 }
 

@@ -190,7 +190,7 @@ func (d *Service) ForgetGroup(id repository.GroupID, recreated bool) {
 		}
 		b := pl.borrowers[id]
 		delete(pl.borrowers, id)
-		delete(pl.lenders, id)
+		delete(pl.lenders, repository.Pool{Group: id})
 		pl.mu.Unlock()
 		b.wake()
 	}
@@ -199,6 +199,7 @@ func (d *Service) ForgetGroup(id repository.GroupID, recreated bool) {
 	} else {
 		g.endSessions(refusedDeleted)
 	}
+	g.gate.recheckAll() // ends its waiting claims
 	d.workers.removeGroup(id)
 	d.deleteSeries(g.cfg.Load().Name)
 }

@@ -125,6 +125,7 @@ picking:
 				if n = admitted; n == 0 {
 					break picking
 				}
+				x.tenant = limitedTenant(s.g.cfg.Load(), p.lane.Repo, cb.previews[next].tenant)
 				s.addAdmittedGrant(cb, p, requester, n, leaseMs, inTurn, &x)
 			} else {
 				s.addGrant(cb, p, requester, grantSize{n, size.Packets(n)}, leaseMs, inTurn)
@@ -148,7 +149,8 @@ type lanePreview struct {
 	mixedPriorities bool // packets of several priorities wait
 	waiting         int  // an upper bound; 0: leased or empty
 	readyMs         int64
-	matched         bool // a packet of the lane matched the group's variant
+	matched         bool   // a packet of the lane matched the group's variant
+	tenant          string // see LaneInfo.Tenant
 	err             error
 }
 
@@ -165,7 +167,7 @@ func previewLane(m *repository.View, g repository.GroupID, l *lease.ReadyLane, n
 	for r, n := range repo.Counts { // these counts include packets that only other groups still need
 		most = max(most, min(n, uint64(repo.Head-min(repo.Head, info.Cursors[r]))))
 	}
-	return lanePreview{waiting: int(min(most, 1<<20)), readyMs: info.ReadyMs, mixedPriorities: info.MixedPriorities, matched: info.Matched}
+	return lanePreview{waiting: int(min(most, 1<<20)), readyMs: info.ReadyMs, mixedPriorities: info.MixedPriorities, matched: info.Matched, tenant: info.Tenant}
 }
 
 // continueLane requests the next grant of a lane whose lease ends with a settlement in cb, so that
@@ -250,6 +252,8 @@ type grantOp struct {
 	term      uint64
 	reserved  int
 	admission admission
+	tenant    string // if set, the grant must pass the group's tenantGate
+	claim     *tenantClaim
 	at        time.Time // wall clock before the proposal; the promised time counts from here
 	cmd       repository.Grant
 	res       repository.GrantResult
@@ -282,7 +286,7 @@ func (op *grantOp) done(res *repository.GrantResult, err error) {
 			action = dropLane
 		}
 	}
-	op.admission.release()
+	op.releaseLimits()
 	if op.grows == nil {
 		op.leader.finishLane(op.w, op.lane, action, readyMs)
 	}

@@ -26,7 +26,7 @@ const (
 // growthAllowed reports whether a group's settings let a lease grow beyond MaxBatch. A MaxBatch below the default
 // prevents growth, because the user has asked for small leases. Apply checks the other conditions.
 func growthAllowed(c *repository.GroupConfig) bool {
-	return c.MaxBatch >= defaultMaxBatch && !hasLimits(c) && c.WorkerRate == 0 && c.NewestBy == ""
+	return c.MaxBatch >= defaultMaxBatch && !c.HasLimits() && c.WorkerRate == 0 && c.NewestBy == ""
 }
 
 var defaultMaxBatch = repository.DefaultGroupConfig("").MaxBatch

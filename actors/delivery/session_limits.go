@@ -13,7 +13,7 @@ import (
 // isLimited reports whether a limit or a hold of the group may restrict grants in this partition.
 func (w *readyWindow) isLimited() bool {
 	b := w.borrower.Load()
-	return hasLimits(w.g.cfg.Load()) || b != nil && b.inForce.Load()
+	return w.g.cfg.Load().HasLimits() || b != nil && b.inForce.Load()
 }
 
 // admission is the part of a group's limits that is reserved for one grant. It is zero if no limit applies.
@@ -21,6 +21,7 @@ type admission struct {
 	borrower *borrower
 	charge   repository.Amount
 	head     laneHead
+	tenant   string // set only if the lane's tenant has a limit
 }
 
 // laneHead is the packet that a lane's next grant starts with.
@@ -36,7 +37,13 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 	var ref repository.Ref
 	var budget uint64
 	err = pl.partition.View(func(m *repository.View) error {
-		budget = limitsOf(m, id)[repository.ResourceCost]
+		if c, _ := m.GroupByID(id); c.Counts(repository.ResourceCost) {
+			info, err := m.Lane(id, nocopy.Bytes(repo))
+			if err != nil {
+				return err
+			}
+			budget = c.MaxCost(c.TenantOf(repo, info.Tenant))
+		}
 		next, err := m.NextToGrant(id, nocopy.Bytes(repo), inTurn, pl.service.cfg.NowMs())
 		head.seq, ref = next.Seq, next.Ref
 		return err
@@ -52,10 +59,28 @@ func (pl *partitionLeader) readHead(id repository.GroupID, repo string, inTurn b
 	return head, nil
 }
 
+// limitedTenant returns the tenant of a lane, or "" if that tenant has no limit. named is the lane's LaneInfo.Tenant.
+func limitedTenant(c *repository.GroupConfig, repo, named string) string {
+	if len(c.TenantLimits) == 0 {
+		return ""
+	}
+	if tenant := c.TenantOf(repo, named); c.LimitsOf(tenant) != (repository.LimitSet{}) {
+		return tenant
+	}
+	return ""
+}
+
+// releaseLimits ends a grant's reservations, once the grant has been applied or has failed.
+func (op *grantOp) releaseLimits() {
+	if op.admission.release(); op.claim != nil {
+		op.w.g.gate.release(op.claim)
+	}
+}
+
 // admit reserves a part of the group's limits for a grant of l, and returns how many packets may be granted. If it returns 0, the caller
 // must put back l and the lanes that were picked after l. The parameter `later` is the number of those lanes.
 func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later int, inTurn bool) (n int, x admission, err error) {
-	if w.g.cfg.Load().Budget > 0 {
+	if w.g.cfg.Load().Counts(repository.ResourceCost) {
 		if x.head, err = pl.readHead(w.g.id, l.Repo, inTurn); err != nil || x.head.overBudget {
 			return 1, x, err
 		}
@@ -80,7 +105,7 @@ func (x *admission) reserve(pl *partitionLeader, w *readyWindow, c lease.Claim, 
 	}
 	err = pl.partition.View(func(m *repository.View) error {
 		a, inForce := m.Allowance(w.g.id, d.cfg.NowMs())
-		w.g.limiter.setExact(a.Limit[repository.ResourcePackets] > 0)
+		w.g.limiter.setExact(a.Limit[repository.ResourcePackets] > 0 || w.g.cfg.Load().Further != nil)
 		switch {
 		case !inForce:
 			n = c.Packets
@@ -131,6 +156,9 @@ func (s *session) addAdmittedGrant(cb *commandBatch, p *pickedLane, requester *C
 	if op.admission = *x; x.head.cost > 0 {
 		op.cmd.Cost, op.cmd.CostOf = x.head.cost, x.head.seq
 	}
+	if !x.head.overBudget {
+		op.tenant = x.tenant
+	}
 }
 
 // takeServedLane takes the lane that has waited for the group's limits and may now be granted, so that no other lane overtakes it. The
@@ -177,7 +205,7 @@ func (b *borrower) endTurn(repo string) {
 // command is applied. Otherwise the worker could settle first, and the charges would keep their old time.
 func (r *leaseHold) recharge(now time.Duration) bool {
 	s, pl := r.s, r.leader
-	if c := s.g.cfg.Load(); c.RateLimit|c.Budget == 0 {
+	if c := s.g.cfg.Load(); !c.HasLimits() || !c.Counts(repository.ResourcePackets) && !c.Counts(repository.ResourceCost) {
 		return false
 	}
 	inForce := false
@@ -208,7 +236,7 @@ const slotTransit = 250 * time.Millisecond
 // PullWait adjusts the waiting time that a pull has requested. If the group limits its packets in flight, the result is
 // at least slotTransit, so that a worker can settle a packet and then use the freed slot in its next pull.
 func (h *Connection) PullWait(wait time.Duration) time.Duration {
-	if h.s.g.cfg.Load().MaxInFlight > 0 {
+	if c := h.s.g.cfg.Load(); c.HasLimits() && c.Counts(repository.ResourceSlots) {
 		return max(wait, slotTransit)
 	}
 	return wait

@@ -39,7 +39,7 @@ func (s *session) leaseSize(limit uint64) lease.Size {
 	if !s.largeLeases || batch < int(s.maxBatch) {
 		limit = uint64(batch)
 	}
-	extra := s.extraPackets && c.RateLimit == 0 && c.WorkerRate == 0 // rate limits take their tokens with the credit
+	extra := s.extraPackets && c.RateLimit == 0 && c.Further == nil && c.WorkerRate == 0 // rate limits take their tokens with the credit
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.sizer.Size(batch, int(limit), extra)

@@ -3,14 +3,18 @@ package diagnosis
 import (
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/shell"
 )
 
 // Limit says whether a group's ready packets wait for one of its limits, or for a hold.
 type Limit struct {
 	Waits    bool
 	Resource repository.Resource
+	// OfTenant is true if the limit is that of the lane's tenant.
+	OfTenant bool
 	// UntilMs is the time at which the hold ends, or at which the limit has room again. It is 0 if unknown.
 	UntilMs int64
 	// Unanswered is true if the partition that manages the group's limits does not answer.
@@ -24,7 +28,7 @@ const maxCount, maxBudget = 1_000_000, 4_000_000_000
 func (f *Facts) limitStatus() (s Status, ok bool) {
 	g, x := &f.Group, &f.Limit
 	if f.GroupLimited && !x.Waits {
-		x = &Limit{Waits: true, Resource: repository.ResourcePackets}
+		x = new(Paced(g))
 	}
 	switch s.UntilMs = x.UntilMs; {
 	case !x.Waits && f.WorkerLimited:
@@ -34,25 +38,76 @@ func (f *Facts) limitStatus() (s Status, ok bool) {
 		return s, false
 	case x.Resource == repository.ResourceTrials:
 		s = f.heldStatus()
-	case x.Resource == repository.ResourceSlots:
-		s.Reason, s.Text = MaxInFlight, fmt.Sprintf("the group's limit of %s in flight is reached", Plural(g.MaxInFlight, "packet", "packets"))
-		s.Remedy = formatCommand("group set", g.Name, fmt.Sprint("--max-in-flight ", min(2*g.MaxInFlight, maxCount)))
-	case x.Resource == repository.ResourceCost:
-		per := formatPeriod(g.BudgetPeriodMs)
-		s.Reason, s.Text = OverBudget, fmt.Sprintf("the group's budget of %d%s has no room for the next packet's cost", g.Budget, per)
-		s.Remedy = formatCommand("group set", g.Name, fmt.Sprintf("--budget %d%s", min(2*g.Budget, maxBudget), per))
 	default:
-		per := formatPeriod(g.RatePeriodMs)
-		s.Reason, s.Text = RateLimited, fmt.Sprintf("the group's rate limit of %d%s is used up", g.RateLimit, per)
-		if per == "/s" {
-			per = ""
-		}
-		s.Remedy = formatCommand("group set", g.Name, fmt.Sprintf("--rate-limit %d%s", min(2*g.RateLimit, maxCount), per))
+		s = f.exhaustedStatus(x)
 	}
-	if x.Unanswered {
+	if x.Unanswered && x.OfTenant {
+		s.Text, s.Remedy = "the use of the tenant's limits is unknown, because a partition does not answer", "status"
+	} else if x.Unanswered {
 		s.Text, s.Remedy = "the partition that manages the group's limits does not answer", "status"
 	}
 	return s, true
+}
+
+// Paced returns the Limit of a group whose deliveries are being spread evenly over each second.
+func Paced(g *repository.GroupConfig) Limit {
+	own := g.OwnLimits()
+	return Limit{Waits: true, Resource: append(own.Positions(repository.ResourcePackets), repository.ResourcePackets)[0]}
+}
+
+// limitOwner describes the group, tenant or shared limit to which an exhausted limit belongs.
+type limitOwner struct {
+	limits     repository.LimitSet
+	possessive string
+	command    func(flag, value string) string
+}
+
+func (f *Facts) ownerOf(x *Limit) limitOwner {
+	g := &f.Group
+	setGroup := func(flag, value string) string { return formatCommand("group set", g.Name, "--"+flag+" "+value) }
+	switch tenant := g.TenantOf(f.Repo, f.Lane.Tenant); {
+	case x.OfTenant && !utf8.ValidString(tenant):
+		return limitOwner{g.LimitsOf(tenant), "the repositories without a tenant share a limit, and their", func(flag, value string) string {
+			return setGroup("tenant-"+flag, value)
+		}}
+	case x.OfTenant:
+		return limitOwner{g.LimitsOf(tenant), fmt.Sprintf("tenant %q: its", tenant), func(flag, value string) string {
+			return setGroup("tenant-"+flag, shell.Quote(tenant+"="+value))
+		}}
+	case x.Resource.IsShared() && g.Shared != nil:
+		return limitOwner{g.Shared.Limits, fmt.Sprintf("shared limit %q: its", g.Shared.Name), func(flag, value string) string {
+			return formatCommand("limit set", g.Shared.Name, "--"+flag+" "+value)
+		}}
+	}
+	return limitOwner{g.OwnLimits(), "the group's", setGroup}
+}
+
+// exhaustedStatus names the limit that has no room. Its remedy doubles that limit, and keeps the limit's other windows.
+func (f *Facts) exhaustedStatus(x *Limit) Status {
+	o, at, kind := f.ownerOf(x), x.Resource%repository.SetResources, x.Resource.Kind()
+	s, limit := Status{UntilMs: x.UntilMs}, o.limits[at]
+	o.limits[at].Most = min(2*limit.Most, maxCount)
+	switch per := formatPeriod(uint64(limit.Period)); kind {
+	case repository.ResourceSlots:
+		s.Reason, s.Text = MaxInFlight, fmt.Sprintf("%s limit of %s in flight is reached", o.possessive, Plural(limit.Most, "packet", "packets"))
+		s.Remedy = o.command("max-in-flight", fmt.Sprint(o.limits[at].Most))
+	case repository.ResourceCost:
+		o.limits[at].Most = min(2*limit.Most, maxBudget)
+		s.Reason, s.Text = OverBudget, fmt.Sprintf("%s budget of %d%s has no room for the next packet's cost", o.possessive, limit.Most, per)
+		s.Remedy = o.command("budget", formatWindows(o.limits.Windows(kind)))
+	default:
+		s.Reason, s.Text = RateLimited, fmt.Sprintf("%s rate limit of %d%s is used up", o.possessive, limit.Most, per)
+		s.Remedy = o.command("rate-limit", strings.TrimSuffix(formatWindows(o.limits.Windows(kind)), "/s"))
+	}
+	return s
+}
+
+func formatWindows(list []repository.Limit) string {
+	var parts []string
+	for _, x := range list {
+		parts = append(parts, fmt.Sprint(x.Most, formatPeriod(uint64(x.Period))))
+	}
+	return strings.Join(parts, ",")
 }
 
 // isHeld reports whether the group is on hold: a worker has stopped all its deliveries until a time that is still in the future.

@@ -73,10 +73,9 @@ func NewBorrower(now time.Duration) *Borrower {
 func (c *Claim) need(a *repository.Allowance) (x repository.Amount) {
 	for r, limit := range a.Limit {
 		if limit > 0 && c.Repo != "" && !c.free {
-			x[r] = 1
+			x[r] = repository.Resource(r).Need(uint64(c.Cost))
 		}
 	}
-	x[repository.ResourceCost] *= uint64(c.Cost)
 	return x
 }
 
@@ -273,7 +272,7 @@ func (b *Borrower) GaveBack() { b.returning = repository.Amount{} }
 
 // Request returns the request to send to the lending partition. Call it only when GiveBack has nothing to return.
 func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
-	q := ShareRequest{Loan: a.Loan, Cap: b.cap, Overdrawn: b.overdrawn, Priority: b.priority, More: b.more}
+	q := ShareRequest{Pool: a.Pool, Loan: a.Loan, Cap: b.cap, Overdrawn: b.overdrawn, Priority: b.priority, More: b.more}
 	asks := b.waiting.Repo != "" && !b.picked && !a.Held
 	if asks {
 		q.Ticket, q.Need, q.Queued, q.Lacks = b.ticket, b.waiting.need(a), b.queued, b.lacks

@@ -10,6 +10,8 @@
 //   - [ReadyWindow] (ready_window.go) takes lane events and pages of the replicated ready index, and returns the
 //     next lane to grant.
 //   - [TenantClock] (tenant_clock.go) takes the costs of grants, and returns the turns of the tenants' next lanes.
+//   - [JudgeClaims] (tenant_claims.go) takes a tenant's use and claims in all partitions, and returns which claims
+//     fit into its limits.
 //   - [PriorityScheduler] (priority_scheduler.go) and [PlanShares] (plan.go) take counts of ready lanes, and return
 //     how many to take from each priority and each partition.
 //   - [ChooseWorker] and [StickyOwner] (choose_worker.go) take the waiting workers, and return the one that gets a
@@ -31,7 +33,7 @@
 //   - Guard each value with a lock: no type is safe for concurrent use.
 //   - Propose each Step from [Batch.NextStep]. Report its outcome with [Batch.StepApplied] or [Batch.StepFailed]
 //     before asking for the next Step. Do not report a Step that [Batch.Overtake] has abandoned.
-//   - Return each lane taken from a ReadyWindow with [ReadyWindow.Put], [ReadyWindow.Drop] or
+//   - Return each lane taken from a ReadyWindow with [ReadyWindow.Put], [ReadyWindow.Park], [ReadyWindow.Drop] or
 //     [ReadyWindow.DropUntil].
 //   - Call [ReadyWindow.BeginPage] before reading a page of the ready index, and [ReadyWindow.EndPage] after adding
 //     its lanes.

@@ -19,8 +19,11 @@ type laneQueue struct {
 
 	order   fifo.Queue[queuedLane] // sorted by turn
 	tenants map[string]*tenantQueue
-	ready   int // all lanes, including those in the tenants' queues
+	ready   int // all lanes, including those in the queues of the tenants that are not parked
 	alone   int // the lanes without a tenant
+
+	parked        map[string]bool // the window's parked tenants
+	parkedTenants int             // how many of them are in `tenants`
 
 	indexProgress
 }
@@ -32,6 +35,7 @@ type tenantQueue struct {
 	front  *ReadyLane
 	rest   fifo.Queue[queuedLane]
 	lanes  int
+	parked bool
 
 	leftBehind
 }
@@ -76,7 +80,8 @@ func (q *laneQueue) push(l *ReadyLane) {
 
 // pushFront undoes the taking of a lane.
 func (q *laneQueue) pushFront(l *ReadyLane) {
-	if t := q.count(l); t != nil {
+	t := q.count(l)
+	if t != nil {
 		if next := t.front; next != nil {
 			next.Turn = 0
 			t.rest.PushFront(next.newPlace())
@@ -86,19 +91,24 @@ func (q *laneQueue) pushFront(l *ReadyLane) {
 		}
 		t.front = l
 	}
-	q.enqueue(l, true)
+	if l.newPlace(); t == nil || !t.parked {
+		q.enqueue(l, true)
+	}
 }
 
 // count counts a lane that is being added, and returns its tenant or nil.
 func (q *laneQueue) count(l *ReadyLane) *tenantQueue {
-	q.ready++
 	if l.Tenant == "" {
+		q.ready++
 		q.alone++
 		return nil
 	}
 	t := q.tenants[l.Tenant]
 	if t == nil {
-		t = &tenantQueue{name: l.Tenant, weight: 1}
+		t = &tenantQueue{name: l.Tenant, weight: 1, parked: q.parked[l.Tenant]}
+		if t.parked {
+			q.parkedTenants++
+		}
 		if q.turns != nil {
 			t.weight = q.turns.Weight(t.name)
 		}
@@ -107,7 +117,9 @@ func (q *laneQueue) count(l *ReadyLane) *tenantQueue {
 		}
 		q.tenants[t.name] = t
 	}
-	t.lanes++
+	if t.lanes++; !t.parked {
+		q.ready++
+	}
 	return t
 }
 
@@ -115,7 +127,9 @@ func (q *laneQueue) makeFront(t *tenantQueue, l *ReadyLane) {
 	if t.front = l; q.turns != nil {
 		l.Turn = q.turns.Draw(t.name, q.priority)
 	}
-	q.enqueue(l, false)
+	if l.newPlace(); !t.parked {
+		q.enqueue(l, false)
+	}
 }
 
 // enqueue inserts a lane into the order, before or after the lanes with the same turn.
@@ -132,12 +146,15 @@ func (q *laneQueue) enqueue(l *ReadyLane, before bool) {
 // remove marks a ready lane as taken.
 func (q *laneQueue) remove(l *ReadyLane) {
 	l.state = laneTaken
-	q.ready--
 	if l.Tenant == "" {
+		q.ready--
 		q.alone--
 		return
 	}
 	t := q.tenants[l.Tenant]
+	if !t.parked {
+		q.ready--
+	}
 	if t.lanes--; t.front == l {
 		t.front = nil
 	}

@@ -13,6 +13,8 @@ import (
 // cannot starve an expensive packet. Meanwhile each other partition may keep an equal part of the remaining limit (its "cap"). The cap lets
 // a busy partition reuse its part without asking. If the limit is small, the partitions use it in turns.
 //
+// The groups that share a limit have one Lender, and so one queue. Each partition of each group is a separate borrower.
+//
 // These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities.
 type Lender struct {
 	askers []asker
@@ -27,9 +29,9 @@ type asker struct {
 	lastNeed, lastWant repository.Amount // Need and Want of the partition's latest ticket
 }
 
-// Put records a partition's latest request. A request for a new wait (a new q.Ticket) goes to the end of the queue.
+// Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue.
 func (l *Lender) Put(p repository.PartitionID, q *ShareRequest) {
-	x, i := asker{p, *q, q.Need, q.Want}, slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p })
+	x, i := asker{p, *q, q.Need, q.Want}, slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
 	if i >= 0 && q.Ticket == 0 {
 		x.lastNeed, x.lastWant = l.askers[i].lastNeed, l.askers[i].lastWant
 	}
@@ -37,18 +39,20 @@ func (l *Lender) Put(p repository.PartitionID, q *ShareRequest) {
 		l.askers[i] = x
 		return
 	}
-	l.Remove(p)
+	l.Remove(q.Group, p)
 	l.askers = append(l.askers, x)
 }
 
-// Remove forgets a partition's request.
-func (l *Lender) Remove(p repository.PartitionID) {
-	l.askers = slices.DeleteFunc(l.askers, func(x asker) bool { return x.partition == p })
+// Remove forgets a partition's request for a group.
+func (l *Lender) Remove(g repository.GroupID, p repository.PartitionID) {
+	l.askers = slices.DeleteFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == g })
 }
 
 // Home is the applied state of a group's home: the partition that lends the group's limits to all partitions.
 type Home struct {
 	Group repository.GroupID
+	// Joins is as in the group's settings. A request with another value is not answered, until one of the two has caught up.
+	Joins uint32
 	// Limit holds the group's limits. After a hold, each trial packet needs a new loan, so the limit on trial packets is 0 here.
 	Limit repository.Amount
 	// Free is the part of each limit that no partition has borrowed or used.
@@ -64,26 +68,28 @@ func (h *Home) isOverdrawn(r int) bool { return h.Overdrawn && h.Free[r] == 0 &&
 
 // Reply is the current answer to a partition's request. Due is true if the answer has new information and should be sent now.
 type Reply struct {
+	Group     repository.GroupID
 	Partition repository.PartitionID
 	ShareAnswer
 	Due bool
 }
 
 // Plan returns the commands that the caller must propose, and a reply for each partition that needs no command. A
-// command is returned only if it would change the state. Call Plan again once the commands are applied.
-func (l *Lender) Plan(h *Home) (lends []repository.Lend, replies []Reply) {
-	accounts, free, overdrawn := l.openAccounts(h)
-	byPriority := l.hasMixedPriorities()
+// command is returned only if it would change the state. Call Plan again once the commands are applied. There is one
+// Home for each group of the pool.
+func (l *Lender) Plan(homes ...*Home) (lends []repository.Lend, replies []Reply) {
+	accounts := l.openAccounts(homes)
+	byPriority := hasMixedPriorities(accounts)
 	if byPriority {
-		l.serveByPriority(accounts, free)
+		l.serveByPriority(accounts)
 	} else {
-		serveInOrder(accounts, free)
+		serveInOrder(accounts)
 	}
-	settled := setCaps(h, accounts, byPriority, overdrawn)
+	settled := setCaps(accounts, byPriority)
 	var raises []repository.Lend
 	for i := range accounts {
 		x := &accounts[i]
-		lend := repository.Lend{Group: h.Group, Partition: x.partition, Loan: x.Loan, Used: x.Used}
+		lend := repository.Lend{Group: x.Group, Partition: x.partition, Loan: x.Loan, Used: x.Used}
 		switch {
 		case x.target != x.share:
 			if x.changed { // loans to other partitions may need the share that this partition returns
@@ -106,6 +112,7 @@ func (l *Lender) Plan(h *Home) (lends []repository.Lend, replies []Reply) {
 // account holds the intermediate results of Plan for one partition.
 type account struct {
 	*asker
+	stock   *stock
 	answer  ShareAnswer
 	changed bool              // true if the request reports returned share, a hold or a debt that the home has not applied yet
 	share   repository.Amount // the share or the debt, whichever is larger, after the request is applied
@@ -119,89 +126,111 @@ func (x *account) asks() bool { return x.lack != repository.Amount{} }
 
 func (x *account) waits() bool { return x.short != [repository.Resources]bool{} }
 
-// openAccounts returns one account for each queued request, and how much of each limit will be free once all returned loans are recorded.
-// The result `overdrawn` includes reports of overuse that are not yet applied, so that the other partitions stop sooner.
-func (l *Lender) openAccounts(h *Home) (accounts []account, free repository.Amount, overdrawn bool) {
-	accounts, free, overdrawn = make([]account, len(l.askers)), h.Free, h.Overdrawn
-	var debts repository.Amount
-	for i := range accounts {
-		x := &accounts[i]
-		x.asker = &l.askers[i]
-		loan, reported := h.Account(x.partition)
-		merged := loan
-		merged.Merge(x.Loan)
-		x.answer.Loan, x.changed, x.share = loan, merged != loan, merged.Share()
-		for r, before := range loan.Share() {
-			debt := uint64(0)
-			if x.Used[r] > x.share[r] && h.Limit[r] > 0 {
-				debt = x.Used[r]
-			}
-			x.changed = x.changed || debt != reported[r] && h.Limit[r] > 0
-			x.share[r], before = max(x.share[r], debt), max(before, reported[r])
-			if debts[r] += minus(x.share[r], before); !h.isOverdrawn(r) && h.Limit[r] > 0 {
-				free[r] += minus(before, x.share[r])
-			}
-			if x.Need[r] > 0 {
-				x.lack[r] = minus(x.Used[r]+x.Need[r], x.share[r])
-			}
+// openAccounts returns one account for each queued request that belongs to one of the homes. Afterwards the supplies say how much of each
+// limit will be free once all returned loans are recorded.
+func (l *Lender) openAccounts(homes []*Home) (accounts []account) {
+	stocks := newStocks(homes)
+	for i := range l.askers {
+		if s := stocks[l.askers[i].Group]; s != nil && s.Joins == l.askers[i].Loan.Joins {
+			accounts = append(accounts, openAccount(&l.askers[i], s))
 		}
-		x.target = x.share
 	}
-	for r := range free {
-		overdrawn = overdrawn || h.Limit[r] > 0 && debts[r] > free[r]
-		free[r] = minus(free[r], debts[r])
+	for _, h := range homes {
+		stocks[h.Group].noteOverdraft()
 	}
-	return accounts, free, overdrawn
+	for _, h := range homes {
+		stocks[h.Group].payDebts()
+	}
+	return accounts
 }
 
-func serveInOrder(accounts []account, free repository.Amount) {
-	waiters := 0
+func openAccount(q *asker, s *stock) account {
+	x := account{asker: q, stock: s}
+	loan, reported := s.Account(x.partition)
+	merged := loan
+	merged.Merge(x.Loan)
+	x.answer.Loan, x.changed, x.share = loan, merged != loan, merged.Share()
+	for r, before := range loan.Share() {
+		debt, supply := uint64(0), s.supplies[r]
+		if x.Used[r] > x.share[r] && s.Limit[r] > 0 {
+			debt = x.Used[r]
+		}
+		x.changed = x.changed || debt != reported[r] && s.Limit[r] > 0
+		x.share[r], before = max(x.share[r], debt), max(before, reported[r])
+		if supply.debts += minus(x.share[r], before); !s.isOverdrawn(r) && s.Limit[r] > 0 {
+			supply.free += minus(before, x.share[r])
+		}
+		if supply.accounts++; x.Need[r] > 0 {
+			x.lack[r] = minus(x.Used[r]+x.Need[r], x.share[r])
+		}
+	}
+	x.target = x.share
+	return x
+}
+
+func serveInOrder(accounts []account) {
 	for i := range accounts {
-		if accounts[i].asks() {
-			waiters++
+		for _, supply := range accounts[i].stock.supplies {
+			if accounts[i].asks() {
+				supply.unserved++
+			}
 		}
 	}
 	for i := range accounts {
 		if x := &accounts[i]; x.asks() {
-			x.serve(&free, waiters)
-			waiters--
+			x.serve()
 		}
 	}
 }
 
 // serve lends the amount that the partition needs, plus a part of the remaining free amount. If too little is free, serve reserves the
-// whole free amount for this partition. The last argument counts the requests that remain to be served, including this one.
-func (x *account) serve(free *repository.Amount, waiters int) {
-	for r, lack := range x.lack {
-		x.short[r] = lack > free[r]
-	}
+// whole free amount for this partition.
+func (x *account) serve() {
+	relevant := x.noteShortages(&x.lack)
 	for r, n := range x.lack {
+		supply := x.stock.supplies[r]
 		if !x.waits() && x.Need[r] > 0 {
-			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), free[r]/uint64(waiters)))
+			n = max(n, min(minus(x.Used[r]+x.Want[r], x.share[r]), supply.free/supply.unserved))
 			x.target[r] += n
 		}
-		free[r] = minus(free[r], n)
+		if supply.unserved--; r < relevant {
+			supply.free = minus(supply.free, n)
+		}
 	}
+}
+
+// noteShortages records of which limits less than the amount is free. It returns the number of resources that the request may reserve.
+// A group that waits for its own limits may wait for hours, so it must not reserve the limit that it shares with others.
+func (x *account) noteShortages(amount *repository.Amount) (relevant int) {
+	for r, n := range amount {
+		if r == repository.SetResources && x.waits() {
+			return r
+		}
+		x.short[r] = n > x.stock.supplies[r].free
+	}
+	return repository.Resources
 }
 
 // setCaps writes into each answer how much of each limit the partition may keep (its cap). It reports whether all partitions already know
 // their caps, which means that they have returned all that they can.
-func setCaps(h *Home, accounts []account, byPriority, overdrawn bool) (settled bool) {
-	settled = true
-	for r := range h.Limit {
-		waiters, largest := 0, uint64(0)
-		for i := range accounts {
-			if x := &accounts[i]; x.short[r] {
-				waiters, largest = waiters+1, max(largest, x.Need[r])
+func setCaps(accounts []account, byPriority bool) (settled bool) {
+	for i := range accounts {
+		x := &accounts[i]
+		for r, supply := range x.stock.supplies {
+			if x.short[r] {
+				supply.waiters, supply.largest = supply.waiters+1, max(supply.largest, x.Need[r])
 			}
 		}
-		for i := range accounts {
-			x := &accounts[i]
-			x.answer.Cap[r], x.answer.ByPriority, x.answer.Overdrawn = noCap, byPriority, overdrawn
-			if byPriority && waiters > 0 {
+	}
+	settled = true
+	for i := range accounts {
+		x := &accounts[i]
+		x.answer.Cap, x.answer.ByPriority, x.answer.Overdrawn = noCaps(), byPriority, x.stock.overdrawn
+		for r, supply := range x.stock.supplies {
+			if byPriority && supply.waiters > 0 {
 				x.answer.Cap[r] = 0
-			} else if h.isOverdrawn(r) || waiters > 1 || waiters == 1 && !x.short[r] {
-				x.answer.Cap[r] = minus(h.Limit[r], largest) / uint64(len(accounts))
+			} else if x.stock.isOverdrawn(r) || supply.waiters > 1 || supply.waiters == 1 && !x.short[r] {
+				x.answer.Cap[r] = minus(x.stock.Limit[r], supply.largest) / supply.accounts
 			}
 			settled = settled && !x.mustLearnCap(r)
 		}
@@ -215,7 +244,7 @@ func (x *account) mustLearnCap(r int) bool {
 }
 
 func (x *account) reply(settled bool) Reply {
-	out := Reply{Partition: x.partition, ShareAnswer: x.answer}
+	out := Reply{Group: x.Group, Partition: x.partition, ShareAnswer: x.answer}
 	out.Served = x.Ticket != 0 && !x.waits()
 	if out.Queued = x.waits() && (settled || x.Queued); out.Queued {
 		out.Lacks = repository.Resource(slices.Index(x.short[:], true))

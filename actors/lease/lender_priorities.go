@@ -17,17 +17,17 @@ import (
 const planSteps = 256
 
 // hasMixedPriorities reports whether the partitions that are borrowing differ in the priority of their packets.
-func (l *Lender) hasMixedPriorities() bool {
-	first := slices.IndexFunc(l.askers, func(x asker) bool { return !x.Last })
-	return first >= 0 && slices.ContainsFunc(l.askers, func(x asker) bool { return !x.Last && x.Priority != l.askers[first].Priority })
+func hasMixedPriorities(accounts []account) bool {
+	first := slices.IndexFunc(accounts, func(x account) bool { return !x.Last })
+	return first >= 0 && slices.ContainsFunc(accounts, func(x account) bool { return !x.Last && x.Priority != accounts[first].Priority })
 }
 
 // serveByPriority divides the free part of the limits among the partitions, weighted by priority.
-func (l *Lender) serveByPriority(accounts []account, free repository.Amount) {
+func (l *Lender) serveByPriority(accounts []account) {
 	for r, stride := range strides { // a priority's first turn is due after one stride
 		l.due[r] = max(l.due[r], stride)
 	}
-	queues, due, all := queuesByPriority(accounts), l.due, free
+	queues, due := queuesByPriority(accounts), l.due
 	var unsatisfied [repository.Priorities]bool
 	for {
 		priority := -1
@@ -41,15 +41,15 @@ func (l *Lender) serveByPriority(accounts []account, free repository.Amount) {
 		}
 		x := queues[priority][0]
 		queues[priority] = queues[priority][1:]
-		n := x.nextPart(&all)
-		if !x.take(n, &free) {
+		n := x.nextPart()
+		if !x.take(n) {
 			unsatisfied[priority] = true
 			continue
 		}
 		if due[priority] += n * strides[priority]; x.asks() {
 			l.virtualTime, l.due[priority] = max(l.virtualTime, l.due[priority]), due[priority]
 		}
-		if x.nextPart(&all) > 0 {
+		if x.nextPart() > 0 {
 			queues[priority] = append(queues[priority], x)
 		}
 	}
@@ -76,14 +76,14 @@ func queuesByPriority(accounts []account) (queues [repository.Priorities][]*acco
 }
 
 // nextPart returns the size of the partition's loan in its next turn, as a number of packets.
-func (x *account) nextPart(free *repository.Amount) uint64 {
+func (x *account) nextPart() uint64 {
 	if x.packets == 0 {
 		return 1
 	}
 	n := uint64(math.MaxUint64)
 	for r, need := range x.lastNeed {
 		if need > 0 {
-			n = min(n, minus(x.lastWant[r]/need, x.packets), 1+free[r]/need/planSteps)
+			n = min(n, minus(x.lastWant[r]/need, x.packets), 1+x.stock.supplies[r].offered/need/planSteps)
 		}
 	}
 	return n
@@ -91,14 +91,22 @@ func (x *account) nextPart(free *repository.Amount) uint64 {
 
 // take subtracts the amount for n packets from the free amount, and lends it if the partition waits for a loan. If too little is free, take
 // reserves the whole free amount and returns false.
-func (x *account) take(n uint64, free *repository.Amount) bool {
+func (x *account) take(n uint64) bool {
+	amounts := x.lastNeed
+	for r := range amounts {
+		amounts[r] *= n
+	}
+	if x.packets == 0 && x.asks() {
+		amounts = x.lack
+		x.noteShortages(&amounts)
+	}
 	fits, target := true, x.target
-	for r, need := range x.lastNeed {
-		amount := n * need
-		if x.packets == 0 && x.asks() {
-			amount, x.short[r] = x.lack[r], x.lack[r] > free[r]
+	for r, amount := range amounts {
+		if r == repository.SetResources && !fits { // see noteShortages
+			break
 		}
-		fits, target[r], free[r] = fits && amount <= free[r], target[r]+amount, minus(free[r], amount)
+		supply := x.stock.supplies[r]
+		fits, target[r], supply.free = fits && amount <= supply.free, target[r]+amount, minus(supply.free, amount)
 	}
 	if x.packets += n; fits && x.asks() {
 		x.target = target

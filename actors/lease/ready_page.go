@@ -45,8 +45,11 @@ type leftBehind struct {
 }
 
 func (q *laneQueue) isFull() bool {
-	return q.alone >= q.limit || len(q.tenants) >= tenantFactor*q.limit
+	return q.alone >= q.limit || q.activeTenants() >= tenantFactor*q.limit
 }
+
+// activeTenants omits the parked tenants, which must not keep other tenants out of the window.
+func (q *laneQueue) activeTenants() int { return len(q.tenants) - q.parkedTenants }
 
 // capacity returns how many of a tenant's lanes the window admits.
 func (q *laneQueue) capacity(t *tenantQueue) int {
@@ -116,7 +119,9 @@ func (q *laneQueue) review(t *tenantQueue) {
 	case t.firstMs != 0:
 		q.hungry = q.hungry || t.lanes*4 <= q.capacity(t)
 	case t.lanes == 0 && t.refillMs == 0:
-		delete(q.tenants, t.name)
+		if delete(q.tenants, t.name); t.parked {
+			q.parkedTenants--
+		}
 	}
 }
 
@@ -127,7 +132,7 @@ func (w *ReadyWindow) WantsPage(nowMs int64) bool {
 		return false
 	}
 	for r := range w.queues {
-		if q := &w.queues[r]; q.hungry || q.overflow && q.alone*4 < q.limit && len(q.tenants)*4 < 3*tenantFactor*q.limit {
+		if q := &w.queues[r]; q.hungry || q.overflow && q.alone*4 < q.limit && q.activeTenants()*4 < 3*tenantFactor*q.limit {
 			return true
 		}
 	}

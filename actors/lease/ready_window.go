@@ -43,6 +43,15 @@ func (l *ReadyLane) isPlacedFor(e *repository.LaneEvent) bool {
 	return (l.Turn == promotedTurn) == e.Promoted && (e.Promoted || l.Priority == e.Priority)
 }
 
+// catchUp applies the last event that arrived while the lane was taken.
+func (l *ReadyLane) catchUp() {
+	if e := l.again; e != nil && (l.indexMs == 0 || !l.isPlacedFor(e)) {
+		l.assign(e)
+	} else if e != nil {
+		l.indexMs, l.again = min(l.indexMs, e.IndexMs), nil
+	}
+}
+
 // ReadyWindow is a bounded in-memory part of one group's ready index in one partition. The
 // replicated index is authoritative. A superfluous lane in the window costs a state read, while a
 // missing lane waits for the next page. So in doubt the window keeps a lane.
@@ -52,19 +61,20 @@ type ReadyWindow struct {
 	limit       int
 	lanes       map[string]*ReadyLane
 	queues      [repository.Priorities]laneQueue
-	unindexed   bool  // the index itself may still lack lanes
-	paging      bool  // a page is being read
-	cut         bool  // the last page ended early
-	nextReadyMs int64 // when the next delayed lane becomes ready; 0: none
+	parked      map[string]bool // see parked_tenants.go
+	unindexed   bool            // the index itself may still lack lanes
+	paging      bool            // a page is being read
+	cut         bool            // the last page ended early
+	nextReadyMs int64           // when the next delayed lane becomes ready; 0: none
 }
 
 // NewReadyWindow returns a window that holds, for each priority, at most limit ready lanes without a tenant. It also
 // holds a bounded number of each tenant's lanes. If turns is nil, each tenant gets as many turns as one lane without a
 // tenant. The window starts empty and wants a page.
 func NewReadyWindow(limit int, turns Turns) *ReadyWindow {
-	w := &ReadyWindow{limit: max(limit, 1), lanes: map[string]*ReadyLane{}, unindexed: true}
+	w := &ReadyWindow{limit: max(limit, 1), lanes: map[string]*ReadyLane{}, parked: map[string]bool{}, unindexed: true}
 	for r := range w.queues {
-		w.queues[r] = laneQueue{priority: repository.Priority(r), limit: w.limit, turns: turns}
+		w.queues[r] = laneQueue{priority: repository.Priority(r), limit: w.limit, turns: turns, parked: w.parked}
 	}
 	return w
 }
@@ -237,11 +247,7 @@ func (w *ReadyWindow) Put(l *ReadyLane) bool {
 	if l.state != laneTaken {
 		return false
 	}
-	if e := l.again; e != nil && (l.indexMs == 0 || !l.isPlacedFor(e)) {
-		l.assign(e)
-	} else if e != nil {
-		l.indexMs, l.again = min(l.indexMs, e.IndexMs), nil
-	}
+	l.catchUp()
 	w.queues[l.Priority].pushFront(l)
 	return true
 }

@@ -9,7 +9,10 @@ import (
 // ShareRequest asks for a share (a part) of a group's cluster-wide limits. A partition sends it to the partition that lends these limits.
 // It contains the sender's whole state, so a later request replaces an earlier request.
 type ShareRequest struct {
-	Loan repository.Loan
+	// Pool determines the partition that lends. Group is set only when the request arrives there.
+	Group repository.GroupID
+	Pool  repository.Pool
+	Loan  repository.Loan
 	// Used is the amount in use. It is set only if a lane waits or if Used is above the loan, so that ordinary grants cause no request.
 	Used repository.Amount
 	// Ticket identifies one lane's wait for a loan. It is 0 if no lane waits. Need is the unused amount that this lane's first packet

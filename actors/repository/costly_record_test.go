@@ -19,9 +19,9 @@ func costlyRecords(g record.Group) []goldenRecord {
 	g.Cfg.Newest = Newest{NewestBy: "meta:branch", DebounceMs: 30 * second, DebounceMaxMs: 5 * minute, StopSuperseded: true}
 	g.Cfg.Quota = Quota{RatePeriodMs: minute, Budget: 40_000, BudgetPeriodMs: hour, MaxInFlight: 4}
 	g.Account = &record.Account{Loan: loan, Leases: 3, Trials: 1}
-	g.Account.Packets.Charge(minute, at, 1)
-	g.Account.Packets.Charge(minute, at+5*second, 2)
-	g.Account.Cost.Charge(hour, at, 1200)
+	g.Account.Windows[ResourcePackets].Charge(minute, at, 1)
+	g.Account.Windows[ResourcePackets].Charge(minute, at+5*second, 2)
+	g.Account.Windows[ResourceCost].Charge(hour, at, 1200)
 	g.Walk = &record.Walk{Pending: []Mark{{Kind: record.MarkCompare, Index: 77}}, At: "acme/api", Priority: PriorityNormal, SkippedUntilMs: at, Compared: 300}
 	l := record.Lane{Cursors: [Priorities]Seq{4, 5, 6}, LaneExtras: record.LaneExtras{
 		Gaps: [Priorities]uint32{PriorityNormal: 2}, GapFloors: [Priorities]Seq{PriorityNormal: 9}, Valued: 3, OutputThrough: 6, Charge: &record.Charge{AtMs: at, Packets: 1, Cost: 1200, HoldEpoch: 7},
@@ -29,7 +29,8 @@ func costlyRecords(g record.Group) []goldenRecord {
 	span := state.KindSpan{Repo: "acme/api", Priority: PriorityNormal, Low: 5, High: 9}
 	span.AddValue(7, state.Comparison{By: "meta:branch"}, wire.AppendPacket(nil, &wire.PacketFields{RepoID: "acme/api", Metadata: map[string]string{"branch": "main"}}))
 	v := record.Valued{Priority: PriorityLow, Seq: 300, Hash: span.Values[0].Hash, Replaces: 4, Oldest: 7, SinceMs: at}
-	repo := []byte("acme/api")
+	repo, keep := []byte("acme/api"), KeepAll
+	copy(keep[:], []uint64{1, 2, 3, 4})
 	return []goldenRecord{
 		{"value/group-costly", g.Append(nil)},
 		{"value/lane-extras", l.Append(nil)},
@@ -56,7 +57,7 @@ func costlyRecords(g record.Group) []goldenRecord {
 		}))},
 		{"entry/loans", entry(1, together(
 			lendOf(Lend{Group: 3, Partition: 5, Loan: loan, Used: Amount{1, 2, 3, 4}, Want: Amount{5, 6, 7, 8}}),
-			borrowOf(Borrow{3, loan, Amount{1, 2, 3, 4}}),
+			borrowOf(Borrow{3, loan, keep}),
 			func(e *EntryBuilder) { e.AddRecharge(3, repo, 500) }))},
 		{"entry/output", entry(1, outputOf(OutputWrite{Group: 3, Repo: repo, Token: 500, Seq: 7, Offset: 300, Data: []byte("text"), Kind: []byte("review"), Tag: 9}))},
 		{"entry/cancel-in-group", entry(1, cancelInOf(3, "acme/api", 7))},

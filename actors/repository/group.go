@@ -19,6 +19,11 @@ func (m *Machine) applySetGroup(body []byte) error {
 	}
 	if g := m.state.Group(c.ID); g != nil {
 		if c.Version > g.Cfg.Version && namespace.Of(c.Name) == g.Namespace.Cfg.ID {
+			if c.Joins != g.Cfg.Joins {
+				if err := m.leavePool(g); err != nil {
+					return err
+				}
+			}
 			c.Start, c.StartMs, c.Filter = g.Cfg.Start, g.Cfg.StartMs, g.Cfg.Filter // these cannot change
 			if g.Cfg.OrderPolicy == OrderBlock && c.OrderPolicy != OrderBlock && g.Dead > 0 && m.state.LevelCorrected() {
 				m.eff.set(m.state.Keys.Parking(c.ID, ""), nil)
@@ -33,6 +38,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 			}
 			m.endResumedHold(g)
 			m.groupWasSet(g)
+			return m.followLimits(g)
 		}
 		return nil
 	}
@@ -69,7 +75,7 @@ func (m *Machine) applySetGroup(body []byte) error {
 	}
 	m.addGroupSlot(g, m.index)
 	m.groupWasSet(g)
-	return nil
+	return m.followLimits(g)
 }
 
 // addWaiting raises the group's count of waiting packets by n.

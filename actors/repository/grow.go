@@ -17,7 +17,7 @@ func (m *Machine) mayGrow(g *state.Group, r *state.Repo, l *state.Lane) bool {
 		return true
 	}
 	a := g.Allowance(m.state.LogTimeMs)
-	return a.Limit == Amount{} && !a.Held
+	return !a.Applies()
 }
 
 // growLease adds the lane's next packets to its open lease. If it adds none, the result's code is Leased. No attempt is counted for the

@@ -15,12 +15,10 @@ import (
 // startHold stops the group's deliveries in this partition for a time; the leader then notifies the other partitions. The hold's epoch is
 // the log time, so that it is higher than that of any earlier hold, even one that this partition never heard of.
 func (m *Machine) startHold(g *state.Group, forMs uint64) {
-	if forMs == 0 {
-		forMs = g.Cfg.BackoffBaseMs
-	}
 	last := g.Account.Loan.Hold
 	epoch := max(last.Epoch+1, uint64(m.state.LogTimeMs))
 	g.Account.Merge(Loan{Hold: Hold{Resumes: last.Resumes, Epoch: epoch, UntilMs: m.state.LogTimeMs + int64(min(forMs, maxRetryAfterMs))}})
+	m.touchGroup(g)
 	m.eff.Results.Held = append(m.eff.Results.Held, g.Cfg.ID)
 }
 

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -38,26 +39,35 @@ func (m *Machine) limitLease(g *state.Group, maxItems int) int {
 	if a.OnePerLease {
 		return 1
 	}
-	return int(max(min(uint64(maxItems), a.Room(ResourcePackets)), 1))
+	room := uint64(maxItems)
+	for r := range Resource(Resources) { // all limits are rate limits now
+		room = min(room, a.Room(r))
+	}
+	return int(max(room, 1))
 }
 
 // chargeLease counts the packets in m.picked against the group's limits and returns OK, or returns why the lane is not granted.
 func (m *Machine) chargeLease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, q *grantRequest) (Code, error) {
-	a, charge := g.Allowance(m.state.LogTimeMs), &record.Charge{}
-	if g.Cfg.Budget != 0 {
+	a, tenant, charge := g.Allowance(m.state.LogTimeMs), g.Cfg.TenantOf(r.ID, l.Tenant), record.Charge{}
+	if g.Cfg.Counts(ResourceCost) {
 		switch charge.Cost = max(q.cost, 1); {
 		case q.costOf == 0:
 			return Limited, nil
 		case q.costOf != m.picked[0].Seq:
 			return NotReady, nil
-		case charge.Cost > g.Cfg.Budget:
-			return NotReady, m.endTooCostly(g, r, l, priority, charge.Cost)
+		case charge.Cost > g.Cfg.MaxCost(tenant):
+			return NotReady, m.endTooCostly(g, r, l, priority, charge.Cost, tenant)
 		}
 	}
-	if _, lacks := a.Lacks(charge.Cost); lacks {
-		return Limited, nil
+	limits := g.Cfg.LimitsOf(tenant)
+	if limits != (LimitSet{}) {
+		charge.Tenant = tenant
 	}
-	if g.Cfg.RateLimit != 0 {
+	t, err := m.tenantTally(g, charge.Tenant)
+	if _, lacks := a.Lacks(charge.Cost); lacks || err != nil || !t.admitsPacket(&limits, charge.Cost, m.state.LogTimeMs) {
+		return Limited, err
+	}
+	if g.Cfg.Counts(ResourcePackets) {
 		charge.Packets = uint64(len(m.picked))
 	}
 	if a.Limit[ResourceTrials] != 0 {
@@ -65,29 +75,43 @@ func (m *Machine) chargeLease(g *state.Group, r *state.Repo, l *state.Lane, prio
 		g.Account.Trials++
 	}
 	g.Account.Leases++
+	t.Leases++
+	t.Follow(&limits)
 	m.touchGroup(g)
-	if *charge != (record.Charge{}) {
-		m.chargeNow(g, l, *charge)
+	if charge != (record.Charge{}) {
+		m.chargeNow(m.metersOf(g, &t), l, charge)
 	}
+	m.storeTally(&t)
 	return OK, nil
 }
 
-func (m *Machine) chargeNow(g *state.Group, l *state.Lane, charge record.Charge) {
+// metersOf returns the meters that count a lease: those of the group's limits, and those of its tenant. The result is valid until the next call.
+func (m *Machine) metersOf(g *state.Group, t *tally) record.Meters {
+	m.meters = g.Account.AppendMeters(append(m.meters[:0], t.Meters...), &g.Cfg)
+	return m.meters
+}
+
+func (m *Machine) chargeNow(meters record.Meters, l *state.Lane, charge record.Charge) {
 	charge.AtMs = m.state.LogTimeMs
-	g.Account.Packets.Charge(g.RatePeriod(), charge.AtMs, charge.Packets)
-	g.Account.Cost.Charge(g.BudgetPeriod(), charge.AtMs, charge.Cost)
+	meters.Charge(ResourcePackets, charge.AtMs, charge.Packets)
+	meters.Charge(ResourceCost, charge.AtMs, charge.Cost)
 	l.Charge, l.Dirty = &charge, true
 }
 
-// endTooCostly turns a lane's head into a dead letter, because its cost exceeds the group's whole budget.
-func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cost uint64) error {
+// endTooCostly turns a lane's head into a dead letter, because its cost exceeds a whole budget.
+func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, cost uint64, tenant string) error {
 	head, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])
 	if err != nil {
 		return err
 	}
-	attempts := l.Heads[priority].ForPacket(head.Info.Seq)
+	attempts, budget, whose := l.Heads[priority].ForPacket(head.Info.Seq), g.Cfg.MaxCost(tenant), "the shared limit's"
+	if own := g.Cfg.OwnLimits(); own.Smallest(ResourceCost) == budget {
+		whose = "the group's"
+	} else if tenants := g.Cfg.LimitsOf(tenant); tenants.Smallest(ResourceCost) == budget {
+		whose = "its tenant's"
+	}
 	attempts.Failures = attempts.Failures.Add(Failure{
-		AtMs: m.state.LogTimeMs, Error: fmt.Sprintf("the packet costs %d, more than the group's whole budget of %d: raise the budget and redrive it, or send it in parts", cost, g.Cfg.Budget),
+		AtMs: m.state.LogTimeMs, Error: fmt.Sprintf("the packet costs %d, more than %s whole budget of %d: raise the budget and redrive it, or send it in parts", cost, whose, budget),
 	})
 	if err := m.addDeadLetter(g, r, priority, &head, ReasonBudget, &attempts); err != nil {
 		return err
@@ -100,8 +124,8 @@ func (m *Machine) endTooCostly(g *state.Group, r *state.Repo, l *state.Lane, pri
 }
 
 // dischargeLease updates the group's use of its limits when a lease ends. The lease no longer counts as in flight, unstarted packets are
-// refunded, and the reported cost replaces the estimate. It also starts a group hold if the settlement asks for one.
-func (m *Machine) dischargeLease(g *state.Group, l *state.Lane, s *Settle) {
+// refunded, and the reported cost replaces the estimate. If the settlement asks for a hold, it holds all groups that share the group's limit.
+func (m *Machine) dischargeLease(g *state.Group, l *state.Lane, s *Settle) (err error) {
 	a, charge := g.Account, l.Charge
 	a.Leases -= min(a.Leases, 1)
 	l.Charge = nil
@@ -112,20 +136,37 @@ func (m *Machine) dischargeLease(g *state.Group, l *state.Lane, s *Settle) {
 			a.Loan.Hold.Answers++
 		}
 	}
-	if charge != nil && s.Unstarted != 0 {
-		a.Packets.Refund(g.RatePeriod(), charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
-		if s.Cost == nil { // refund the whole cost, because a lease with a cost has only one packet
-			a.Cost.Refund(g.BudgetPeriod(), charge.AtMs, charge.Cost)
-		}
-	}
-	if charge != nil && charge.Cost != 0 && s.Cost != nil {
-		cost := uint64(*s.Cost)
-		a.Cost.Refund(g.BudgetPeriod(), charge.AtMs, charge.Cost-min(cost, charge.Cost))
-		a.Cost.Charge(g.BudgetPeriod(), m.state.LogTimeMs, cost-min(cost, charge.Cost))
+	if charge != nil {
+		err = m.correctCharge(g, charge, s)
 	}
 	if s.HoldGroup {
-		m.startHold(g, s.RetryAfterMs)
+		for _, member := range g.PoolMembers() {
+			m.startHold(member, cmp.Or(s.RetryAfterMs, g.Cfg.BackoffBaseMs))
+		}
 	}
+	return err
+}
+
+func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle) error {
+	t, err := m.tenantTally(g, charge.Tenant)
+	if err != nil {
+		return err
+	}
+	meters := m.metersOf(g, &t)
+	if s.Unstarted != 0 {
+		meters.Refund(ResourcePackets, charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
+		if s.Cost == nil { // refund the whole cost, because a lease with a cost has only one packet
+			meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
+		}
+	}
+	if charge.Cost != 0 && s.Cost != nil {
+		cost := uint64(*s.Cost)
+		meters.Refund(ResourceCost, charge.AtMs, charge.Cost-min(cost, charge.Cost))
+		meters.Charge(ResourceCost, m.state.LogTimeMs, cost-min(cost, charge.Cost))
+	}
+	t.Leases -= min(t.Leases, 1)
+	m.storeTally(&t)
+	return nil
 }
 
 // AddRecharge adds a command that makes an open lease count against the group's rate and budget from the current log time. Use it when a
@@ -145,9 +186,15 @@ func (m *Machine) applyRecharge(body []byte) error {
 		return err
 	}
 	charge := *l.Charge
-	g.Account.Packets.Refund(g.RatePeriod(), charge.AtMs, charge.Packets)
-	g.Account.Cost.Refund(g.BudgetPeriod(), charge.AtMs, charge.Cost)
-	m.chargeNow(g, l, charge)
+	t, err := m.tenantTally(g, charge.Tenant)
+	if err != nil {
+		return err
+	}
+	meters := m.metersOf(g, &t)
+	meters.Refund(ResourcePackets, charge.AtMs, charge.Packets)
+	meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
+	m.chargeNow(meters, l, charge)
+	m.storeTally(&t)
 	m.touchGroup(g)
 	m.touchLane(g, r, l)
 	return nil

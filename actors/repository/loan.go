@@ -3,6 +3,7 @@ package repository
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
@@ -37,7 +38,7 @@ func (m *Machine) applyLend(body []byte) error {
 		return fmt.Errorf("decode request for a loan: %w", d.Err())
 	}
 	g, err := m.mergeIntoAccount(x.Group, Loan{Hold: x.Loan.Hold})
-	if g == nil {
+	if g == nil || x.Loan.Joins != g.Cfg.Joins { // one of the two partitions has not heard of the group's new home yet
 		return err
 	}
 	before, err := m.Lender(x.Group, x.Partition, m.state.LogTimeMs)
@@ -71,12 +72,13 @@ type Borrow struct {
 }
 
 // KeepAll is a value for Borrow.Keep. It lets the partition keep all that it has borrowed.
-var KeepAll = Amount{math.MaxUint64, math.MaxUint64, math.MaxUint64, math.MaxUint64}
+var KeepAll = Amount(slices.Repeat([]uint64{math.MaxUint64}, Resources))
 
 // AddBorrow adds a command that updates this partition's loan of a group's limits, and gives up any unused amount above x.Keep. The lending
 // partition learns of that with the next Lend command. The command requires [LevelCostly].
 func (e *EntryBuilder) AddBorrow(x *Borrow) {
-	e.add(cmdBorrow, x.Keep.Append(x.Loan.Append(record.AppendUvarints(nil, x.Group))))
+	keep := x.Keep.Inverted()
+	e.add(cmdBorrow, keep.Append(x.Loan.Append(record.AppendUvarints(nil, x.Group))))
 }
 
 func (m *Machine) applyBorrow(body []byte) error {
@@ -90,10 +92,10 @@ func (m *Machine) applyBorrow(body []byte) error {
 	if g == nil {
 		return err
 	}
-	a := g.Allowance(m.state.LogTimeMs)
+	a, keep := g.Allowance(m.state.LogTimeMs), x.Keep.Inverted()
 	for r, share := range a.Share {
 		spare := share - min(share, a.Used[r])
-		g.Account.Loan.Returned[r] += spare - min(spare, x.Keep[r])
+		g.Account.Loan.Returned[r] += spare - min(spare, keep[r])
 	}
 	return nil
 }
@@ -111,6 +113,3 @@ func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*state.Group, error) 
 	m.touchGroup(g)
 	return g, nil
 }
-
-// HomeOf returns the partition that lends a group's limits to all partitions, itself included.
-func HomeOf(g GroupID, partitions int) PartitionID { return PartitionID(int(g) % partitions) }

@@ -61,6 +61,7 @@ type Machine struct {
 	newRuns   [Priorities]record.Run
 	advanced  []advancedProducer
 	picked    []GrantedPacket
+	meters    record.Meters
 	arrivals  []arrival
 	sweepRuns state.RunCache // for the sweep's iteration, which encloses others
 	vbuf      []byte

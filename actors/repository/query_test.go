@@ -119,21 +119,25 @@ func TestDelayedLaneIsListedOnceAtEachTime(t *testing.T) {
 		t.Helper()
 		for ms, text := range want {
 			lanes, _, nextMs, err := c.first().ReadyLanes(1, nil, start+ms, 9, nil)
-			testkit.Equal(t, fmt.Sprint("after ", ms, " ms"), answer(fmt.Sprint(lanes, max(nextMs-start, 0)), err), answer(text, nil))
+			var names []string
+			for _, e := range lanes {
+				names = append(names, e.Repo, e.Priority.String())
+			}
+			testkit.Equal(t, fmt.Sprint("after ", ms, " ms"), answer(fmt.Sprint(names, max(nextMs-start, 0)), err), answer(text, nil))
 		}
 	}
 	c.publishOne("a", prioritized(PriorityLow))
 	testkit.Equal(t, "event", c.do(publishOf("a", delayedBy(PriorityHigh, 20))).Lanes, []LaneEvent{{Group: 1, Repo: "a", Priority: PriorityHigh, ReadyMs: start + 20, IndexMs: start + 20}})
-	listed(map[int64]string{19: "[{1 a low 0 false}] 20", 20: "[{1 a high 0 false}] 0", 21: "[{1 a high 0 false}] 0"})
+	listed(map[int64]string{19: "[a low] 20", 20: "[a high] 0", 21: "[a high] 0"})
 	c.publishOne("a", prioritized(PriorityNormal, func(p *PublishPacket) { p.DeliverAfterMs, p.TTLMs = 10, 5 }))
-	listed(map[int64]string{9: "[{1 a low 0 false}] 10", 10: "[{1 a normal 0 false}] 20", 20: "[{1 a high 0 false}] 0"})
+	listed(map[int64]string{9: "[a low] 10", 10: "[a normal] 20", 20: "[a high] 0"})
 	c.publishOne("a", prioritized(PriorityLow))
 	c.replicas[0].eff.Each(func(_ OpKind, k, _ []byte) {
 		testkit.Equal(t, "an unchanged record is written", k[2] == record.TableReady, false)
 	})
 	c.now += 5
 	c.do(expireOf(9))
-	listed(map[int64]string{10: "[{1 a low 0 false}] 20", 20: "[{1 a high 0 false}] 0"})
+	listed(map[int64]string{10: "[a low] 20", 20: "[a high] 0"})
 	replay(t, c)
 }
 

@@ -34,6 +34,13 @@ type (
 	Fairness        = record.Fairness
 	Resource        = record.Resource
 	Amount          = record.Amount
+	Limit           = record.Limit
+	LimitSet        = record.LimitSet
+	Period          = record.Period
+	SharedLimit     = record.SharedLimit
+	TenantLimit     = record.TenantLimit
+	Pool            = record.Pool
+	Use             = record.Use
 	Loan            = record.Loan
 	Hold            = record.Hold
 )
@@ -58,6 +65,9 @@ const (
 	ResourceSlots   = record.ResourceSlots
 	ResourceTrials  = record.ResourceTrials
 	Resources       = record.Resources
+	SetResources    = record.SetResources
+	MaxWindows      = record.MaxWindows
+	EveryTenant     = record.EveryTenant
 	HoldAnswers     = record.HoldAnswers
 
 	SettleDone    = record.SettleDone

@@ -30,6 +30,11 @@ func (m *Machine) applyDropGroup(body []byte) error {
 	if err := m.uncacheFinished(); err != nil { // also stores this entry's changes to the group's lanes
 		return err
 	}
+	if g.Cfg.Shared != nil {
+		if err := m.leavePool(g); err != nil {
+			return err
+		}
+	}
 	m.dropGroup(g)
 	return nil
 }
@@ -87,11 +92,15 @@ func (m *Machine) applyRemove(limit int) error {
 	return m.removeNamespaces(left)
 }
 
-// deleteCostlyRecords deletes a removed group's gaps, superseding records, loans and live output. Deleting whole key ranges is safe,
+// deleteCostlyRecords deletes a removed group's gaps, superseding records, loans, tallies and live output. Deleting whole key ranges is safe,
 // because only the expiry index refers to these records, and expiry checks skip deleted groups.
 func (m *Machine) deleteCostlyRecords(g *state.Group) {
 	for table := byte(record.TableGap); table <= record.TableOutputPage && m.state.LevelCostly(); table++ {
 		prefix := m.state.Keys.GroupPrefix(table, g.Cfg.ID)
+		m.eff.deleteRange(prefix, storage.PrefixEnd(prefix))
+	}
+	if g.Account != nil && m.state.LevelTenants() {
+		prefix := m.state.Keys.GroupPrefix(record.TableTally, g.Cfg.ID)
 		m.eff.deleteRange(prefix, storage.PrefixEnd(prefix))
 	}
 }

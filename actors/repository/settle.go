@@ -139,7 +139,9 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	l.Token, l.LeaseMs, l.Dirty = 0, 0, true
 	m.touchLane(g, r, l)
 	if g.Account != nil {
-		m.dischargeLease(g, l, s)
+		if err := m.dischargeLease(g, l, s); err != nil {
+			return false, err
+		}
 	}
 	if complete {
 		return false, nil

@@ -210,6 +210,7 @@ func TestLaneThatIsReadyAgainInTheEntryOfItsGrantHasAnEvent(t *testing.T) {
 			grantOf(1, "r", 1)(e)
 			add(e)
 		})
-		testkit.Equal(t, name, res.Lanes, []LaneEvent{{Group: 1, Repo: "r", Priority: PriorityNormal, IndexMs: c.now}})
+		indexed, _, _, err := c.first().ReadyLanes(1, nil, c.now, 9, nil)
+		testkit.Equal(t, name, answer(res.Lanes, len(indexed), err), answer(indexed, 1, nil))
 	}
 }

@@ -70,6 +70,8 @@ func (m *Machine) runExpiry(task *timeIndexRecord) error {
 	var err error
 	if seq == 0 {
 		againMs, err = m.expireUnordered(name, task.value)
+	} else if seq == tallyCheck {
+		againMs, err = m.expireTally(id, string(name))
 	} else if g := m.state.Group(id); g != nil { // a deleted group's output is removed together with the group
 		againMs, err = m.expireOutput(g, name, seq)
 	}

@@ -57,6 +57,7 @@ type (
 	WatchedLane    = view.WatchedLane
 	FilterLoader   = view.FilterLoader
 	Lender         = view.Lender
+	Home           = view.Home
 	Code           = state.Code
 	PublishResult  = state.PublishResult
 	GrantedPacket  = state.GrantedPacket

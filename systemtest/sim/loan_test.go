@@ -84,7 +84,7 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	for r, need := range (repository.Amount{repository.ResourcePackets: 1, repository.ResourceCost: cost, repository.ResourceSlots: 1, repository.ResourceTrials: 1}) {
 		x.Want[r] = min(packets, 1)*a.Used[r] + packets*need
 	}
-	w.sendLoan(loanMessage{to: storage.RaftGroupID(repository.HomeOf(id, w.settings.Groups)) + 1, lend: x})
+	w.sendLoan(loanMessage{to: storage.RaftGroupID(a.Pool.Home(w.settings.Groups)) + 1, lend: x})
 }
 
 // giveBack picks groups at random. For each, this partition gives up the part of the limits that it has borrowed but not used.

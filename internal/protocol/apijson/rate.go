@@ -1,9 +1,7 @@
 package apijson
 
 import (
-	"cmp"
 	"errors"
-	"math/big"
 	"strconv"
 	"time"
 
@@ -18,32 +16,30 @@ func PeriodOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
 	return f.ContainingMessage().Fields().ByName(protoreflect.Name(OptionsOf(f).GetPeriod()))
 }
 
-// SetRate parses a rate such as 50, 40k/min or 50/10s, and stores it in the given field and in its period field. A
-// plain whole number leaves the period unchanged. A fraction is rounded up, and the period is extended to match: 0.5/s
-// becomes 1/2s. SetRate does not check the limits. The error describes the expected format.
+// MoreOf returns the field that stores the further windows of the rate field f, or nil.
+func MoreOf(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
+	return f.ContainingMessage().Fields().ByName(protoreflect.Name(OptionsOf(f).GetMore()))
+}
+
+// SetRate parses a rate such as 50, 40k/min, 50/10s or 50/m,1000/d. It stores the first window in the given field and
+// in its period field, and any others in the field for further windows. A plain whole number leaves the period
+// unchanged. SetRate does not check the limits. The error describes the expected format.
 func SetRate(m protoreflect.Message, f protoreflect.FieldDescriptor, text string) error {
-	exact, period, err := parseRate(text)
-	if err != nil {
+	list, err := ParseWindows(text)
+	switch {
+	case err != nil:
 		return err
+	case list[0].Period != 0 && m.Has(PeriodOf(f)):
+		return errors.New("want a bare number, because " + OptionsOf(f).GetPeriod() + " is given too")
+	case len(list) > 1 && m.Has(MoreOf(f)):
+		return errors.New("want one window, because " + OptionsOf(f).GetMore() + " is given too")
+	case len(list) > 1:
+		m.Set(MoreOf(f), protoreflect.ValueOfString(FormatWindows(list[1:])))
 	}
-	n := roundUp(exact)
-	if n.BitLen() > 32 {
-		return errors.New("want a smaller number, if need be for a shorter period")
+	if list[0].Period != 0 {
+		m.Set(PeriodOf(f), protoreflect.ValueOfMessage(durationpb.New(list[0].Period).ProtoReflect()))
 	}
-	if !exact.IsInt() {
-		ms := big.NewRat(int64(cmp.Or(period, time.Second)), int64(time.Millisecond))
-		if ms.Quo(ms.Mul(ms, new(big.Rat).SetInt(n)), exact).Cmp(big.NewRat(periodUnits["d"].Milliseconds(), 1)) > 0 {
-			return errors.New("want a whole number, because this fraction needs a period of more than a day")
-		}
-		period = time.Duration(roundUp(ms).Int64()) * time.Millisecond
-	}
-	if period != 0 {
-		if m.Has(PeriodOf(f)) {
-			return errors.New("want a bare number, because " + OptionsOf(f).GetPeriod() + " is given too")
-		}
-		m.Set(PeriodOf(f), protoreflect.ValueOfMessage(durationpb.New(period).ProtoReflect()))
-	}
-	m.Set(f, protoreflect.ValueOfUint32(uint32(n.Uint64())))
+	m.Set(f, protoreflect.ValueOfUint32(list[0].N))
 	return nil
 }
 

@@ -169,7 +169,7 @@ func (a *adminAPI) kind(k *apijson.Key, f protoreflect.FieldDescriptor, inReques
 	switch format := k.Options.GetFormat(); {
 	case format == waystationv1.JsonField_PERCENT || f.Enum() != nil:
 		return "string"
-	case inRequest && (format == waystationv1.JsonField_SIZE || k.Options.GetPeriod() != ""):
+	case inRequest && (format == waystationv1.JsonField_SIZE || format == waystationv1.JsonField_TEXT_OR_NUMBER || k.Options.GetPeriod() != ""):
 		return "quantity"
 	case apijson.MessageName(f) == apijson.Timestamp:
 		return "time"

@@ -429,6 +429,12 @@ func settingOf(f protoreflect.FieldDescriptor, inRequest bool) any {
 	if len(s.GetChoices()) > 0 {
 		o = o.with("choices", s.GetChoices())
 	}
+	if more := apijson.OptionsOf(f).GetMore(); more != "" {
+		o = o.with("more", more)
+	}
+	if s.DefaultKey() != "" {
+		o = o.with("default_key", s.DefaultKey())
+	}
 	if s.GetFixed() {
 		o = o.with("fixed", true)
 	}
@@ -443,7 +449,7 @@ func (a *openAPI) valueSchema(k *apijson.Key, f protoreflect.FieldDescriptor, in
 		return stringSchema.with("format", "percentage", "pattern", `^[0-9.]+%$`, "examples", []string{"2.5%"})
 	case format == waystationv1.JsonField_SIZE && inRequest:
 		return object{"type", []string{"string", "integer"}, "format", "size", "examples", []string{"8MiB"}}
-	case k.Options.GetPeriod() != "" && inRequest:
+	case (k.Options.GetPeriod() != "" || format == waystationv1.JsonField_TEXT_OR_NUMBER) && inRequest:
 		return object{"type", []string{"integer", "string"}, "format", "rate", "examples", []string{"50/m"}}
 	case is64 && inRequest:
 		return object{"type", []string{"string", "integer"}, "format", f.Kind().String()}

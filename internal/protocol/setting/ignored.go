@@ -15,7 +15,7 @@ func Ignored(given, answer proto.Message) (s Setting, ok bool) {
 	for _, s := range Listed(given) {
 		switch {
 		case s.GetFeatureLevel() < levelAlwaysAnswered, s.IsZero(given), answer.ProtoReflect().Has(s.Field):
-		case s.IsPeriod(given) && AsDuration(s.In(given)).AsDuration() == time.Second: // an older node uses a period of one second anyway
+		case s.Type == Duration && s.IsPartOfRate(given) && AsDuration(s.In(given)).AsDuration() == time.Second: // an older node uses a period of one second anyway
 		default:
 			return s, true
 		}

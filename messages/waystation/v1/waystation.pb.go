@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -527,6 +527,8 @@ const (
 	JsonField_SECONDS JsonField_Format = 3
 	// MILLISECONDS writes a time with exactly three decimals.
 	JsonField_MILLISECONDS JsonField_Format = 4
+	// TEXT_OR_NUMBER also accepts a number for a text.
+	JsonField_TEXT_OR_NUMBER JsonField_Format = 5
 )
 
 // Enum value maps for JsonField_Format.
@@ -537,6 +539,7 @@ var (
 		2: "SIZE",
 		3: "SECONDS",
 		4: "MILLISECONDS",
+		5: "TEXT_OR_NUMBER",
 	}
 	JsonField_Format_value = map[string]int32{
 		"FORMAT_UNSPECIFIED": 0,
@@ -544,6 +547,7 @@ var (
 		"SIZE":               2,
 		"SECONDS":            3,
 		"MILLISECONDS":       4,
+		"TEXT_OR_NUMBER":     5,
 	}
 )
 
@@ -571,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The relay uses it to keep
@@ -7026,7 +7030,8 @@ type GroupSettings struct {
 	// Strategy chooses which waiting worker gets a repository's packets.
 	Strategy *string `protobuf:"bytes,9,opt,name=strategy,proto3,oneof" json:"strategy,omitempty"`
 	// RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit. Setting it
-	// without rate_period makes the period one second. In JSON, a text such as "50/m" sets both fields.
+	// without rate_period makes the period one second. In JSON, a text such as "50/m" sets both fields, and
+	// "50/m,1000/d" also sets more_rate_limits.
 	RateLimit *uint32 `protobuf:"varint,10,opt,name=rate_limit,json=rateLimit,proto3,oneof" json:"rate_limit,omitempty"`
 	// WorkerRate limits the packets per second of each worker; 0 means no limit.
 	// With a limit, a worker that slows down or fails gets fewer packets.
@@ -7085,7 +7090,23 @@ type GroupSettings struct {
 	FairBy *string `protobuf:"bytes,60,opt,name=fair_by,json=fairBy,proto3,oneof" json:"fair_by,omitempty"`
 	// TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0 removes a tenant
 	// from the list. Tenants that are not in the map stay unchanged.
-	TenantWeight  map[string]uint32 `protobuf:"bytes,61,rep,name=tenant_weight,json=tenantWeight,proto3" json:"tenant_weight,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	TenantWeight map[string]uint32 `protobuf:"bytes,61,rep,name=tenant_weight,json=tenantWeight,proto3" json:"tenant_weight,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands for every
+	// tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes the entry. Entries that are
+	// not in the map stay unchanged. In JSON, a single value stands for the key "*".
+	TenantMaxInFlight map[string]string `protobuf:"bytes,62,rep,name=tenant_max_in_flight,json=tenantMaxInFlight,proto3" json:"tenant_max_in_flight,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows, as in
+	// "100/h,1000/d". The map is used like tenant_max_in_flight.
+	TenantRateLimit map[string]string `protobuf:"bytes,63,rep,name=tenant_rate_limit,json=tenantRateLimit,proto3" json:"tenant_rate_limit,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like tenant_rate_limit.
+	TenantBudget map[string]string `protobuf:"bytes,64,rep,name=tenant_budget,json=tenantBudget,proto3" json:"tenant_budget,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that sets rate_limit
+	// without this field removes them. In an answer, rate_limit is the window with the shortest period.
+	MoreRateLimits *string `protobuf:"bytes,65,opt,name=more_rate_limits,json=moreRateLimits,proto3,oneof" json:"more_rate_limits,omitempty"`
+	// MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits.
+	MoreBudgets *string `protobuf:"bytes,66,opt,name=more_budgets,json=moreBudgets,proto3,oneof" json:"more_budgets,omitempty"`
+	// Limit names a shared limit, which applies in addition to the group's own limits. An empty string means none.
+	Limit         *string `protobuf:"bytes,67,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7342,6 +7363,48 @@ func (x *GroupSettings) GetTenantWeight() map[string]uint32 {
 		return x.TenantWeight
 	}
 	return nil
+}
+
+func (x *GroupSettings) GetTenantMaxInFlight() map[string]string {
+	if x != nil {
+		return x.TenantMaxInFlight
+	}
+	return nil
+}
+
+func (x *GroupSettings) GetTenantRateLimit() map[string]string {
+	if x != nil {
+		return x.TenantRateLimit
+	}
+	return nil
+}
+
+func (x *GroupSettings) GetTenantBudget() map[string]string {
+	if x != nil {
+		return x.TenantBudget
+	}
+	return nil
+}
+
+func (x *GroupSettings) GetMoreRateLimits() string {
+	if x != nil && x.MoreRateLimits != nil {
+		return *x.MoreRateLimits
+	}
+	return ""
+}
+
+func (x *GroupSettings) GetMoreBudgets() string {
+	if x != nil && x.MoreBudgets != nil {
+		return *x.MoreBudgets
+	}
+	return ""
+}
+
+func (x *GroupSettings) GetLimit() string {
+	if x != nil && x.Limit != nil {
+		return *x.Limit
+	}
+	return ""
 }
 
 type Group struct {
@@ -11517,7 +11580,503 @@ func (x *ListSchedulesResponse) GetCursor() string {
 	return ""
 }
 
-// CheckSettingsRequest has the name and the settings of one group, namespace or schedule.
+// SharedLimitSettings are the limits that apply to all groups of a shared limit together. An absent field means no limit
+// in a new one, and leaves the setting unchanged in an update.
+type SharedLimitSettings struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean no limit.
+	RateLimit *string `protobuf:"bytes,1,opt,name=rate_limit,json=rateLimit,proto3,oneof" json:"rate_limit,omitempty"`
+	// Budget limits the total cost of the delivered packets. It is written like rate_limit.
+	Budget *string `protobuf:"bytes,2,opt,name=budget,proto3,oneof" json:"budget,omitempty"`
+	// MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit.
+	MaxInFlight   *uint32 `protobuf:"varint,3,opt,name=max_in_flight,json=maxInFlight,proto3,oneof" json:"max_in_flight,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedLimitSettings) Reset() {
+	*x = SharedLimitSettings{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedLimitSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedLimitSettings) ProtoMessage() {}
+
+func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedLimitSettings.ProtoReflect.Descriptor instead.
+func (*SharedLimitSettings) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+}
+
+func (x *SharedLimitSettings) GetRateLimit() string {
+	if x != nil && x.RateLimit != nil {
+		return *x.RateLimit
+	}
+	return ""
+}
+
+func (x *SharedLimitSettings) GetBudget() string {
+	if x != nil && x.Budget != nil {
+		return *x.Budget
+	}
+	return ""
+}
+
+func (x *SharedLimitSettings) GetMaxInFlight() uint32 {
+	if x != nil && x.MaxInFlight != nil {
+		return *x.MaxInFlight
+	}
+	return 0
+}
+
+type SharedLimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Version starts at 1 and grows with each change of the settings.
+	Version  uint32               `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Settings *SharedLimitSettings `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`
+	// Groups are the groups that use the limit, sorted by name.
+	Groups        []string `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedLimit) Reset() {
+	*x = SharedLimit{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedLimit) ProtoMessage() {}
+
+func (x *SharedLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
+func (*SharedLimit) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+}
+
+func (x *SharedLimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SharedLimit) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *SharedLimit) GetSettings() *SharedLimitSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+func (x *SharedLimit) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+type CreateSharedLimitRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings      *SharedLimitSettings   `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateSharedLimitRequest) Reset() {
+	*x = CreateSharedLimitRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateSharedLimitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateSharedLimitRequest) ProtoMessage() {}
+
+func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateSharedLimitRequest.ProtoReflect.Descriptor instead.
+func (*CreateSharedLimitRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+}
+
+func (x *CreateSharedLimitRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CreateSharedLimitRequest) GetSettings() *SharedLimitSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+type CreateSharedLimitResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Limit         *SharedLimit           `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateSharedLimitResponse) Reset() {
+	*x = CreateSharedLimitResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateSharedLimitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateSharedLimitResponse) ProtoMessage() {}
+
+func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateSharedLimitResponse.ProtoReflect.Descriptor instead.
+func (*CreateSharedLimitResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+}
+
+func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+type UpdateSharedLimitRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Settings      *SharedLimitSettings   `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateSharedLimitRequest) Reset() {
+	*x = UpdateSharedLimitRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateSharedLimitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateSharedLimitRequest) ProtoMessage() {}
+
+func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateSharedLimitRequest.ProtoReflect.Descriptor instead.
+func (*UpdateSharedLimitRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+}
+
+func (x *UpdateSharedLimitRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UpdateSharedLimitRequest) GetSettings() *SharedLimitSettings {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
+type UpdateSharedLimitResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Limit         *SharedLimit           `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateSharedLimitResponse) Reset() {
+	*x = UpdateSharedLimitResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateSharedLimitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateSharedLimitResponse) ProtoMessage() {}
+
+func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateSharedLimitResponse.ProtoReflect.Descriptor instead.
+func (*UpdateSharedLimitResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+}
+
+func (x *UpdateSharedLimitResponse) GetLimit() *SharedLimit {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
+type DeleteSharedLimitRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteSharedLimitRequest) Reset() {
+	*x = DeleteSharedLimitRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteSharedLimitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteSharedLimitRequest) ProtoMessage() {}
+
+func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteSharedLimitRequest.ProtoReflect.Descriptor instead.
+func (*DeleteSharedLimitRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+}
+
+func (x *DeleteSharedLimitRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type DeleteSharedLimitResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteSharedLimitResponse) Reset() {
+	*x = DeleteSharedLimitResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteSharedLimitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteSharedLimitResponse) ProtoMessage() {}
+
+func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteSharedLimitResponse.ProtoReflect.Descriptor instead.
+func (*DeleteSharedLimitResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+}
+
+type ListSharedLimitsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name selects one limit. The call then fails with NOT_FOUND if it does not exist.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSharedLimitsRequest) Reset() {
+	*x = ListSharedLimitsRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSharedLimitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSharedLimitsRequest) ProtoMessage() {}
+
+func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSharedLimitsRequest.ProtoReflect.Descriptor instead.
+func (*ListSharedLimitsRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+}
+
+func (x *ListSharedLimitsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ListSharedLimitsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Limits        []*SharedLimit         `protobuf:"bytes,1,rep,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSharedLimitsResponse) Reset() {
+	*x = ListSharedLimitsResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSharedLimitsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSharedLimitsResponse) ProtoMessage() {}
+
+func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSharedLimitsResponse.ProtoReflect.Descriptor instead.
+func (*ListSharedLimitsResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+}
+
+func (x *ListSharedLimitsResponse) GetLimits() []*SharedLimit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// CheckSettingsRequest has the name and the settings of one group, namespace, schedule or shared limit.
 type CheckSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -11526,6 +12085,7 @@ type CheckSettingsRequest struct {
 	//	*CheckSettingsRequest_Group
 	//	*CheckSettingsRequest_Namespace
 	//	*CheckSettingsRequest_Schedule
+	//	*CheckSettingsRequest_SharedLimit
 	Settings isCheckSettingsRequest_Settings `protobuf_oneof:"settings"`
 	// MaxPacketBytes is the limit of the schedule's namespace, which need not exist yet.
 	MaxPacketBytes uint64 `protobuf:"varint,5,opt,name=max_packet_bytes,json=maxPacketBytes,proto3" json:"max_packet_bytes,omitempty"`
@@ -11535,7 +12095,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11547,7 +12107,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11560,7 +12120,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -11604,6 +12164,15 @@ func (x *CheckSettingsRequest) GetSchedule() *ScheduleDefinition {
 	return nil
 }
 
+func (x *CheckSettingsRequest) GetSharedLimit() *SharedLimitSettings {
+	if x != nil {
+		if x, ok := x.Settings.(*CheckSettingsRequest_SharedLimit); ok {
+			return x.SharedLimit
+		}
+	}
+	return nil
+}
+
 func (x *CheckSettingsRequest) GetMaxPacketBytes() uint64 {
 	if x != nil {
 		return x.MaxPacketBytes
@@ -11627,25 +12196,32 @@ type CheckSettingsRequest_Schedule struct {
 	Schedule *ScheduleDefinition `protobuf:"bytes,4,opt,name=schedule,proto3,oneof"`
 }
 
+type CheckSettingsRequest_SharedLimit struct {
+	SharedLimit *SharedLimitSettings `protobuf:"bytes,6,opt,name=shared_limit,json=sharedLimit,proto3,oneof"`
+}
+
 func (*CheckSettingsRequest_Group) isCheckSettingsRequest_Settings() {}
 
 func (*CheckSettingsRequest_Namespace) isCheckSettingsRequest_Settings() {}
 
 func (*CheckSettingsRequest_Schedule) isCheckSettingsRequest_Settings() {}
 
+func (*CheckSettingsRequest_SharedLimit) isCheckSettingsRequest_Settings() {}
+
 type CheckSettingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Group is completed with this node's defaults.
-	Group         *GroupSettings      `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Namespace     *NamespaceSettings  `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Schedule      *ScheduleDefinition `protobuf:"bytes,3,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Group         *GroupSettings       `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Namespace     *NamespaceSettings   `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Schedule      *ScheduleDefinition  `protobuf:"bytes,3,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	SharedLimit   *SharedLimitSettings `protobuf:"bytes,4,opt,name=shared_limit,json=sharedLimit,proto3" json:"shared_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11657,7 +12233,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11670,7 +12246,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -11694,6 +12270,13 @@ func (x *CheckSettingsResponse) GetSchedule() *ScheduleDefinition {
 	return nil
 }
 
+func (x *CheckSettingsResponse) GetSharedLimit() *SharedLimitSettings {
+	if x != nil {
+		return x.SharedLimit
+	}
+	return nil
+}
+
 type UpgradeClusterRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -11702,7 +12285,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11714,7 +12297,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11727,7 +12310,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 type UpgradeClusterResponse struct {
@@ -11739,7 +12322,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11751,7 +12334,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11764,7 +12347,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -11784,7 +12367,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11796,7 +12379,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11809,7 +12392,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -11834,7 +12417,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11846,7 +12429,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11859,7 +12442,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -11919,7 +12502,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11931,7 +12514,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11944,7 +12527,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Finding) GetKind() string {
@@ -12034,7 +12617,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12046,7 +12629,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12059,7 +12642,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -12089,7 +12672,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12101,7 +12684,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12114,7 +12697,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -12189,7 +12772,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12201,7 +12784,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12214,7 +12797,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -12313,7 +12896,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12325,7 +12908,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12338,7 +12921,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -12363,7 +12946,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12375,7 +12958,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12388,7 +12971,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 type DescribeClusterResponse struct {
@@ -12427,7 +13010,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12439,7 +13022,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12452,7 +13035,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -12584,7 +13167,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12596,7 +13179,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12609,7 +13192,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *Zone) GetName() string {
@@ -12679,7 +13262,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12691,7 +13274,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12704,7 +13287,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -12733,7 +13316,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12745,7 +13328,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12758,7 +13341,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -12786,7 +13369,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12798,7 +13381,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12811,7 +13394,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -12831,7 +13414,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12843,7 +13426,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12856,7 +13439,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -12877,7 +13460,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12889,7 +13472,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12902,7 +13485,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -12927,7 +13510,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12939,7 +13522,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12952,7 +13535,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 // UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is derived from
@@ -12968,7 +13551,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12980,7 +13563,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12993,7 +13576,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -13028,7 +13611,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13040,7 +13623,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13053,7 +13636,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -13102,7 +13685,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13114,7 +13697,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13127,7 +13710,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -13156,7 +13739,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13168,7 +13751,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13181,7 +13764,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -13208,7 +13791,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13220,7 +13803,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13233,7 +13816,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -13253,7 +13836,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13265,7 +13848,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13278,7 +13861,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -13298,7 +13881,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13310,7 +13893,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13323,7 +13906,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -13363,7 +13946,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13375,7 +13958,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13388,7 +13971,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *Node) GetId() string {
@@ -13496,7 +14079,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13508,7 +14091,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13521,7 +14104,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -13557,7 +14140,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13569,7 +14152,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13582,7 +14165,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -13634,7 +14217,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13646,7 +14229,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13659,7 +14242,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -13728,7 +14311,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13740,7 +14323,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13753,7 +14336,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -13773,7 +14356,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13785,7 +14368,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13798,7 +14381,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -13825,7 +14408,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13837,7 +14420,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13850,7 +14433,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -13910,7 +14493,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13922,7 +14505,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13935,7 +14518,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -14018,7 +14601,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14030,7 +14613,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14043,7 +14626,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -14064,7 +14647,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14076,7 +14659,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14089,7 +14672,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -14116,7 +14699,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14128,7 +14711,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14141,7 +14724,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -14159,7 +14742,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14171,7 +14754,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14184,7 +14767,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 // GroupHead describes an exported raft group.
@@ -14210,7 +14793,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14222,7 +14805,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14235,7 +14818,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -14322,7 +14905,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14334,7 +14917,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14347,7 +14930,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -14386,7 +14969,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14398,7 +14981,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14411,7 +14994,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -14472,7 +15055,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14484,7 +15067,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14497,7 +15080,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *Worker) GetGroup() string {
@@ -14626,7 +15209,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14638,7 +15221,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14651,7 +15234,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -14687,7 +15270,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14699,7 +15282,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14712,7 +15295,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -14759,7 +15342,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14771,7 +15354,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14784,7 +15367,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -14900,7 +15483,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14912,7 +15495,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14925,7 +15508,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Limits) GetTier() string {
@@ -14994,7 +15577,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15006,7 +15589,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15019,7 +15602,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -15068,7 +15651,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15080,7 +15663,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15093,7 +15676,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -15148,7 +15731,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15160,7 +15743,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15173,7 +15756,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Key) GetName() string {
@@ -15271,7 +15854,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15283,7 +15866,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15296,7 +15879,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -15354,7 +15937,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15366,7 +15949,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15379,7 +15962,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -15416,7 +15999,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15428,7 +16011,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15441,7 +16024,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -15482,7 +16065,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15494,7 +16077,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15507,7 +16090,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -15539,7 +16122,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15551,7 +16134,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15564,7 +16147,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -15613,7 +16196,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15625,7 +16208,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15638,7 +16221,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -15672,7 +16255,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15684,7 +16267,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15697,7 +16280,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -15725,7 +16308,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15737,7 +16320,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15750,7 +16333,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -15782,7 +16365,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15794,7 +16377,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15807,7 +16390,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -15849,7 +16432,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15861,7 +16444,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15874,7 +16457,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -15927,7 +16510,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15939,7 +16522,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15952,7 +16535,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -16056,7 +16639,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16068,7 +16651,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16081,7 +16664,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -16101,7 +16684,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16113,7 +16696,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16126,7 +16709,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -16163,7 +16746,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16175,7 +16758,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16188,7 +16771,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -16251,7 +16834,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16263,7 +16846,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16276,7 +16859,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -16322,7 +16905,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16334,7 +16917,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16347,7 +16930,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -16446,7 +17029,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16458,7 +17041,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16471,7 +17054,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *CallSpec) GetName() string {
@@ -16549,7 +17132,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16561,7 +17144,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16574,7 +17157,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -16695,14 +17278,18 @@ type JsonField struct {
 	// EmptyMeans is the value to use for an empty list in a body, or for an empty URL parameter.
 	EmptyMeans string `protobuf:"bytes,11,opt,name=empty_means,json=emptyMeans,proto3" json:"empty_means,omitempty"`
 	// Period names the field that holds this rate's period. A request may set both fields at once, as in "50/m".
-	Period        string `protobuf:"bytes,12,opt,name=period,proto3" json:"period,omitempty"`
+	Period string `protobuf:"bytes,12,opt,name=period,proto3" json:"period,omitempty"`
+	// More names the field that holds this rate's further windows. A request may set it too, as in "50/m,1000/d".
+	More string `protobuf:"bytes,13,opt,name=more,proto3" json:"more,omitempty"`
+	// If default_key is set, a request may give a single value instead of this map. The value then gets this key.
+	DefaultKey    string `protobuf:"bytes,14,opt,name=default_key,json=defaultKey,proto3" json:"default_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16714,7 +17301,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16727,7 +17314,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -16814,6 +17401,20 @@ func (x *JsonField) GetPeriod() string {
 	return ""
 }
 
+func (x *JsonField) GetMore() string {
+	if x != nil {
+		return x.More
+	}
+	return ""
+}
+
+func (x *JsonField) GetDefaultKey() string {
+	if x != nil {
+		return x.DefaultKey
+	}
+	return ""
+}
+
 // JsonKey describes a JSON key that has no protobuf field. Its value is either copied from the request, or computed or
 // read by the node's own code.
 type JsonKey struct {
@@ -16835,7 +17436,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16847,7 +17448,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16860,7 +17461,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *JsonKey) GetName() string {
@@ -16948,7 +17549,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16960,7 +17561,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16973,7 +17574,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *Setting) GetHelp() string {
@@ -17078,7 +17679,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17090,7 +17691,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17103,7 +17704,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -17133,7 +17734,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17145,7 +17746,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17158,7 +17759,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -17864,7 +18465,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xa82\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\x84?\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
 	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x80\x01\n" +
@@ -17885,11 +18486,11 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"ca packet without its own time to live becomes a dead letter after waiting for `DURATION`; 0s: never\x1a\ftime to live*\x021s2\t8760h0m0sB\x00R\n" +
 	"timeToLive\x12\xc3\x01\n" +
 	"\bstrategy\x18\t \x01(\tB\xa1\x01\xe2\xf3\x18\x10\b\x01\x1a\forder_policy\xe2\xf9\x18\x88\x01\n" +
-	"9`NAME` of the strategy that chooses among waiting workers\x1a\bstrategy\"\forder_policyJ\fleast-loadedJ\vround-robinJ\x06randomJ\bweightedJ\x06stickyH\x04R\bstrategy\x88\x01\x01\x12\xda\x01\n" +
+	"9`NAME` of the strategy that chooses among waiting workers\x1a\bstrategy\"\forder_policyJ\fleast-loadedJ\vround-robinJ\x06randomJ\bweightedJ\x06stickyH\x04R\bstrategy\x88\x01\x01\x12\xfc\x01\n" +
 	"\n" +
 	"rate_limit\x18\n" +
-	" \x01(\rB\xb5\x01\xe2\xf3\x18\rb\vrate_period\xe2\xf9\x18\x9f\x01\n" +
-	"udeliver at most `N` packets per second to all workers together, or per minute, hour or day, such as 50/m; 0: no limit\x1a\n" +
+	" \x01(\rB\xd7\x01\xe2\xf3\x18\x1fb\vrate_periodj\x10more_rate_limits\xe2\xf9\x18\xaf\x01\n" +
+	"\x84\x01deliver at most `N` packets per second to all workers together, or per minute, hour or day, such as 50/m or 50/m,1000/d; 0: no limit\x1a\n" +
 	"rate limit2\a1000000:\apacketsB\bno limitH\x05R\trateLimit\x88\x01\x01\x12\xcb\x01\n" +
 	"\vworker_rate\x18\x0f \x01(\rB\xa4\x01\xe2\xf9\x18\x9f\x01\n" +
 	"qdeliver at most `N` packets per second to each worker, and fewer while its packets slow down or fail; 0: no limit\x1a\x0ffor each worker2\a1000000:\x10packets a secondH\x06R\n" +
@@ -17930,9 +18531,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	".with --newest-by, also stop a packet in flight\x1a\x11  stop superseded`\vj\x1bstopping superseded packetsH\x0eR\x0estopSuperseded\x88\x01\x01\x12\xbe\x01\n" +
 	"\vrate_period\x186 \x01(\v2\x19.google.protobuf.DurationB\x81\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18w\n" +
 	"2the window of the rate limit; --rate-limit sets it\x12\x00*\x021s2\a24h0m0sB\x00`\vj.a rate limit for a longer period than a secondR\n" +
-	"ratePeriod\x12\xe1\x01\n" +
-	"\x06budget\x187 \x01(\rB\xc3\x01\xe2\xf3\x18\x0fb\rbudget_period\xe2\xf9\x18\xab\x01\n" +
-	"sdeliver packets that together cost at most `N` per second, or per minute, hour or day, such as 40000/m; 0: no limit\x1a\x06budget\"\n" +
+	"ratePeriod\x12\x80\x02\n" +
+	"\x06budget\x187 \x01(\rB\xe2\x01\xe2\xf3\x18\x1db\rbudget_periodj\fmore_budgets\xe2\xf9\x18\xbc\x01\n" +
+	"\x83\x01deliver packets that together cost at most `N` per second, or per minute, hour or day, such as 40000/m or 40000/m,1M/d; 0: no limit\x1a\x06budget\"\n" +
 	"rate_limit2\n" +
 	"4000000000B\bno limit`\vj\ba budgetH\x0fR\x06budget\x88\x01\x01\x12\x93\x01\n" +
 	"\rbudget_period\x188 \x01(\v2\x19.google.protobuf.DurationBS\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18I\n" +
@@ -17942,13 +18543,34 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\afair_by\x18< \x01(\tB\xcb\x01\xe2\xf9\x18\xc6\x01\n" +
 	"\x8d\x01let tenants take turns; `NAME` is owner (a repository's name up to its first /), or metadata as in meta:customer; \"\": repositories take turns\x1a\afair by2\x03256:\x0ebytes of UTF-8`\x0fj\x14a group with tenantsH\x11R\x06fairBy\x88\x01\x01\x12\xe1\x01\n" +
 	"\rtenant_weight\x18= \x03(\v2..waystation.v1.GroupSettings.TenantWeightEntryB\x8b\x01\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18\x80\x01\n" +
-	"Vgive a tenant N times the usual share, as `TENANT=N`; 0 removes the weight; repeatable\x1a\v  weight of*\x0112\x041000B\x10the usual weightR\ftenantWeight\x1a[\n" +
+	"Vgive a tenant N times the usual share, as `TENANT=N`; 0 removes the weight; repeatable\x1a\v  weight of*\x0112\x041000B\x10the usual weightR\ftenantWeight\x12\x9d\x02\n" +
+	"\x14tenant_max_in_flight\x18> \x03(\v23.waystation.v1.GroupSettings.TenantMaxInFlightEntryB\xb6\x01\xe2\xf3\x18\a\b\x030\x05r\x01*\xe2\xf9\x18\xa6\x01\n" +
+	"\x8f\x01let the workers hold at most N packets of each tenant, or of one tenant, as `[TENANT=]N`; 0: no limit; TENANT= removes an exception; repeatable\x1a\x12  max in flight ofR\x11tenantMaxInFlight\x12\x9f\x02\n" +
+	"\x11tenant_rate_limit\x18? \x03(\v21.waystation.v1.GroupSettings.TenantRateLimitEntryB\xbf\x01\xe2\xf3\x18\a\b\x030\x05r\x01*\xe2\xf9\x18\xaf\x01\n" +
+	"\x9b\x01deliver at most this many packets of each tenant, or of one tenant, as `[TENANT=]RATE`, such as 100/h or acme=1000/h; otherwise like --tenant-max-in-flight\x1a\x0f  rate limit ofR\x0ftenantRateLimit\x12\x86\x02\n" +
+	"\rtenant_budget\x18@ \x03(\v2..waystation.v1.GroupSettings.TenantBudgetEntryB\xb0\x01\xe2\xf3\x18\a\b\x030\x05r\x01*\xe2\xf9\x18\xa0\x01\n" +
+	"\x90\x01deliver packets of at most this cost for each tenant, or for one tenant, as `[TENANT=]RATE`, such as 1M/d; otherwise like --tenant-max-in-flight\x1a\v  budget ofR\ftenantBudget\x12\x95\x01\n" +
+	"\x10more_rate_limits\x18A \x01(\tBf\xe2\xf9\x18b\n" +
+	"9further windows of the rate limit; --rate-limit sets them\x12\x00`\x0fj!a rate limit with several windowsH\x12R\x0emoreRateLimits\x88\x01\x01\x12\x82\x01\n" +
+	"\fmore_budgets\x18B \x01(\tBZ\xe2\xf9\x18V\n" +
+	"1further windows of the budget; --budget sets them\x12\x00`\x0fj\x1da budget with several windowsH\x13R\vmoreBudgets\x88\x01\x01\x12\xb5\x01\n" +
+	"\x05limit\x18C \x01(\tB\x99\x01\xe2\xf9\x18\x94\x01\n" +
+	"Nalso keep to the shared limit `NAME`, together with its other groups; \"\": none\x1a\fshared limit\"\rmax_in_flight2\x03128:\x0ebytes of UTF-8`\x0fj\x0ea shared limitH\x14R\x05limit\x88\x01\x01\x1a[\n" +
 	"\x12KindResultTtlEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
 	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\x1a?\n" +
 	"\x11TenantWeightEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01:\x04\xd8\xf3\x18\x01B\b\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1aD\n" +
+	"\x16TenantMaxInFlightEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aB\n" +
+	"\x14TenantRateLimitEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
+	"\x11TenantBudgetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01:\x04\xd8\xf3\x18\x01B\b\n" +
 	"\x06_startB\x0f\n" +
 	"\r_max_attemptsB\f\n" +
 	"\n" +
@@ -17970,7 +18592,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\a_budgetB\x10\n" +
 	"\x0e_max_in_flightB\n" +
 	"\n" +
-	"\b_fair_by\"\xd9\x01\n" +
+	"\b_fair_byB\x13\n" +
+	"\x11_more_rate_limitsB\x0f\n" +
+	"\r_more_budgetsB\b\n" +
+	"\x06_limit\"\xd9\x01\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12@\n" +
@@ -18308,19 +18933,56 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\"f\n" +
 	"\x15ListSchedulesResponse\x125\n" +
 	"\tschedules\x18\x01 \x03(\v2\x17.waystation.v1.ScheduleR\tschedules\x12\x16\n" +
-	"\x06cursor\x18\x02 \x01(\tR\x06cursor\"\x99\x02\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\"\x9a\x04\n" +
+	"\x13SharedLimitSettings\x12\x9f\x01\n" +
+	"\n" +
+	"rate_limit\x18\x01 \x01(\tB{\xe2\xf3\x18\x020\x05\xe2\xf9\x18q\n" +
+	"cdeliver at most `RATE` packets to all its groups together, such as 50/m or 50/m,1000/d; 0: no limit\x1a\n" +
+	"rate limitH\x00R\trateLimit\x88\x01\x01\x12\x90\x01\n" +
+	"\x06budget\x18\x02 \x01(\tBs\xe2\xf3\x18\x020\x05\xe2\xf9\x18i\n" +
+	"_deliver packets that together cost at most `RATE`, such as 40000/m or 40000/m,1M/d; 0: no limit\x1a\x06budgetH\x01R\x06budget\x88\x01\x01\x12\xa1\x01\n" +
+	"\rmax_in_flight\x18\x03 \x01(\rBx\xe2\xf9\x18t\n" +
+	"Plet the workers of all its groups together hold at most `N` packets; 0: no limit\x1a\rmax in flight2\a1000000B\bno limitH\x02R\vmaxInFlight\x88\x01\x01B\r\n" +
+	"\v_rate_limitB\t\n" +
+	"\a_budgetB\x10\n" +
+	"\x0e_max_in_flight\"\x9b\x01\n" +
+	"\vSharedLimit\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\rR\aversion\x12F\n" +
+	"\bsettings\x18\x03 \x01(\v2\".waystation.v1.SharedLimitSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\x12\x16\n" +
+	"\x06groups\x18\x04 \x03(\tR\x06groups\"v\n" +
+	"\x18CreateSharedLimitRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12F\n" +
+	"\bsettings\x18\x02 \x01(\v2\".waystation.v1.SharedLimitSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"U\n" +
+	"\x19CreateSharedLimitResponse\x128\n" +
+	"\x05limit\x18\x01 \x01(\v2\x1a.waystation.v1.SharedLimitB\x06\xe2\xf3\x18\x02 \x01R\x05limit\"v\n" +
+	"\x18UpdateSharedLimitRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12F\n" +
+	"\bsettings\x18\x02 \x01(\v2\".waystation.v1.SharedLimitSettingsB\x06\xe2\xf3\x18\x02 \x01R\bsettings\"U\n" +
+	"\x19UpdateSharedLimitResponse\x128\n" +
+	"\x05limit\x18\x01 \x01(\v2\x1a.waystation.v1.SharedLimitB\x06\xe2\xf3\x18\x02 \x01R\x05limit\".\n" +
+	"\x18DeleteSharedLimitRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"O\n" +
+	"\x19DeleteSharedLimitResponse:2\xd2\xf3\x18.\n" +
+	"\adeleted\x12\x1dThe name of the shared limit.\"\x04name\"-\n" +
+	"\x17ListSharedLimitsRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
+	"\x18ListSharedLimitsResponse\x122\n" +
+	"\x06limits\x18\x01 \x03(\v2\x1a.waystation.v1.SharedLimitR\x06limits\"\xe2\x02\n" +
 	"\x14CheckSettingsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x05group\x18\x02 \x01(\v2\x1c.waystation.v1.GroupSettingsH\x00R\x05group\x12@\n" +
 	"\tnamespace\x18\x03 \x01(\v2 .waystation.v1.NamespaceSettingsH\x00R\tnamespace\x12?\n" +
-	"\bschedule\x18\x04 \x01(\v2!.waystation.v1.ScheduleDefinitionH\x00R\bschedule\x12(\n" +
+	"\bschedule\x18\x04 \x01(\v2!.waystation.v1.ScheduleDefinitionH\x00R\bschedule\x12G\n" +
+	"\fshared_limit\x18\x06 \x01(\v2\".waystation.v1.SharedLimitSettingsH\x00R\vsharedLimit\x12(\n" +
 	"\x10max_packet_bytes\x18\x05 \x01(\x04R\x0emaxPacketBytesB\n" +
 	"\n" +
-	"\bsettings\"\xca\x01\n" +
+	"\bsettings\"\x91\x02\n" +
 	"\x15CheckSettingsResponse\x122\n" +
 	"\x05group\x18\x01 \x01(\v2\x1c.waystation.v1.GroupSettingsR\x05group\x12>\n" +
 	"\tnamespace\x18\x02 \x01(\v2 .waystation.v1.NamespaceSettingsR\tnamespace\x12=\n" +
-	"\bschedule\x18\x03 \x01(\v2!.waystation.v1.ScheduleDefinitionR\bschedule\"\x17\n" +
+	"\bschedule\x18\x03 \x01(\v2!.waystation.v1.ScheduleDefinitionR\bschedule\x12E\n" +
+	"\fshared_limit\x18\x04 \x01(\v2\".waystation.v1.SharedLimitSettingsR\vsharedLimit\"\x17\n" +
 	"\x15UpgradeClusterRequest\"=\n" +
 	"\x16UpgradeClusterResponse\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\"+\n" +
@@ -18800,7 +19462,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\aMESSAGE\x10\x00\x12\n" +
 	"\n" +
 	"\x06FRAMES\x10\x01\x12\b\n" +
-	"\x04NONE\x10\x02\"\xc1\x04\n" +
+	"\x04NONE\x10\x02\"\x8a\x05\n" +
 	"\tJsonField\x124\n" +
 	"\x05shown\x18\x01 \x01(\x0e2\x1e.waystation.v1.JsonField.ShownR\x05shown\x12\x1b\n" +
 	"\tonly_with\x18\x02 \x01(\tR\bonlyWith\x12\x14\n" +
@@ -18816,7 +19478,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	" \x01(\tR\tifMissing\x12\x1f\n" +
 	"\vempty_means\x18\v \x01(\tR\n" +
 	"emptyMeans\x12\x16\n" +
-	"\x06period\x18\f \x01(\tR\x06period\"`\n" +
+	"\x06period\x18\f \x01(\tR\x06period\x12\x12\n" +
+	"\x04more\x18\r \x01(\tR\x04more\x12\x1f\n" +
+	"\vdefault_key\x18\x0e \x01(\tR\n" +
+	"defaultKey\"`\n" +
 	"\x05Shown\x12\x15\n" +
 	"\x11SHOWN_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -18825,13 +19490,14 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06IF_SET\x10\x02\x12\x10\n" +
 	"\fUNLESS_EMPTY\x10\x03\x12\v\n" +
 	"\aOR_NULL\x10\x04\x12\t\n" +
-	"\x05NEVER\x10\x05\"V\n" +
+	"\x05NEVER\x10\x05\"j\n" +
 	"\x06Format\x12\x16\n" +
 	"\x12FORMAT_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aPERCENT\x10\x01\x12\b\n" +
 	"\x04SIZE\x10\x02\x12\v\n" +
 	"\aSECONDS\x10\x03\x12\x10\n" +
-	"\fMILLISECONDS\x10\x04\"\xd5\x01\n" +
+	"\fMILLISECONDS\x10\x04\x12\x12\n" +
+	"\x0eTEXT_OR_NUMBER\x10\x05\"\xd5\x01\n" +
 	"\aJsonKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03doc\x18\x02 \x01(\tR\x03doc\x12\x12\n" +
@@ -18872,7 +19538,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xefo\n" +
+	"\aRELEASE\x10\x042\xb1u\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -18991,7 +19657,17 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x1bDELETE /v1/schedules/{name}\x12\xf0\x01\n" +
 	"\rListSchedules\x12#.waystation.v1.ListSchedulesRequest\x1a$.waystation.v1.ListSchedulesResponse\"\x93\x01\xca\xf3\x18\x8e\x01\x12\rschedule list\x1a\x01\x05\"\x02\x04\x052 \n" +
 	"\x1eGET /v1/schedules?cursor&limit2T\n" +
-	"\x18GET /v1/schedules/{name}\x12\vGetSchedule\x1a!GetSchedule returns one schedule.*\bSchedule\x12v\n" +
+	"\x18GET /v1/schedules/{name}\x12\vGetSchedule\x1a!GetSchedule returns one schedule.*\bSchedule\x12\x93\x01\n" +
+	"\x11CreateSharedLimit\x12'.waystation.v1.CreateSharedLimitRequest\x1a(.waystation.v1.CreateSharedLimitResponse\"+\xca\xf3\x18'\x12\flimit create\x1a\x01\x05\"\x01\x032\x11\n" +
+	"\x0fPOST /v1/limits\x12\x97\x01\n" +
+	"\x11UpdateSharedLimit\x12'.waystation.v1.UpdateSharedLimitRequest\x1a(.waystation.v1.UpdateSharedLimitResponse\"/\xca\xf3\x18+\x12\tlimit set\x1a\x01\x05\"\x01\x032\x18\n" +
+	"\x16POST /v1/limits/{name}\x12\x9c\x01\n" +
+	"\x11DeleteSharedLimit\x12'.waystation.v1.DeleteSharedLimitRequest\x1a(.waystation.v1.DeleteSharedLimitResponse\"4\xca\xf3\x180\x12\flimit delete\x1a\x01\x05\"\x01\x032\x1a\n" +
+	"\x18DELETE /v1/limits/{name}\x12\xf0\x01\n" +
+	"\x10ListSharedLimits\x12&.waystation.v1.ListSharedLimitsRequest\x1a'.waystation.v1.ListSharedLimitsResponse\"\x8a\x01\xca\xf3\x18\x85\x01\x12\n" +
+	"limit list\x1a\x01\x05\"\x02\x04\x052\x10\n" +
+	"\x0eGET /v1/limits2^\n" +
+	"\x15GET /v1/limits/{name}\x12\x0eGetSharedLimit\x1a(GetSharedLimit returns one shared limit.*\vSharedLimit\x12v\n" +
 	"\rCheckSettings\x12#.waystation.v1.CheckSettingsRequest\x1a$.waystation.v1.CheckSettingsResponse\"\x1a\xca\xf3\x18\x16\x12\x0echeck settings\x1a\x01\x05\"\x01\x05\x12t\n" +
 	"\x0eUpgradeCluster\x12$.waystation.v1.UpgradeClusterRequest\x1a%.waystation.v1.UpgradeClusterResponse\"\x15\xca\xf3\x18\x11\x12\aupgrade\x1a\x01\x05\"\x03\x01\x03\n" +
 	"\x12\x8e\x02\n" +
@@ -19106,7 +19782,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 221)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 234)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -19259,106 +19935,119 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*DeleteScheduleResponse)(nil),        // 148: waystation.v1.DeleteScheduleResponse
 	(*ListSchedulesRequest)(nil),          // 149: waystation.v1.ListSchedulesRequest
 	(*ListSchedulesResponse)(nil),         // 150: waystation.v1.ListSchedulesResponse
-	(*CheckSettingsRequest)(nil),          // 151: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 152: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 153: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 154: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 155: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 156: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 157: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 158: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 159: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 160: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 161: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 162: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 163: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 164: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 165: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 166: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 167: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 168: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 169: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 170: waystation.v1.DrainZoneResponse
-	(*UpdateSafety)(nil),                  // 171: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 172: waystation.v1.Event
-	(*Operation)(nil),                     // 173: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 174: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 175: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 176: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 177: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 178: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 179: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 180: waystation.v1.Addresses
-	(*Partition)(nil),                     // 181: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 182: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 183: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 184: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 185: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 186: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 187: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 188: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 189: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 190: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 191: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 192: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 193: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 194: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 195: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 196: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 197: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 198: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 199: waystation.v1.Grant
-	(*Key)(nil),                           // 200: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 201: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 202: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 203: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 204: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 205: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 206: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 207: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 208: waystation.v1.RevokeKeyResponse
-	(*ListKeysRequest)(nil),               // 209: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 210: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 211: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 212: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 213: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 214: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 215: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 216: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 217: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 218: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 219: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 220: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 221: waystation.v1.Setting
-	nil,                                   // 222: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 223: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 224: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 225: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 226: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 227: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 228: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 229: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 230: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 231: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 232: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 233: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 234: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 235: google.protobuf.FieldOptions
+	(*SharedLimitSettings)(nil),           // 151: waystation.v1.SharedLimitSettings
+	(*SharedLimit)(nil),                   // 152: waystation.v1.SharedLimit
+	(*CreateSharedLimitRequest)(nil),      // 153: waystation.v1.CreateSharedLimitRequest
+	(*CreateSharedLimitResponse)(nil),     // 154: waystation.v1.CreateSharedLimitResponse
+	(*UpdateSharedLimitRequest)(nil),      // 155: waystation.v1.UpdateSharedLimitRequest
+	(*UpdateSharedLimitResponse)(nil),     // 156: waystation.v1.UpdateSharedLimitResponse
+	(*DeleteSharedLimitRequest)(nil),      // 157: waystation.v1.DeleteSharedLimitRequest
+	(*DeleteSharedLimitResponse)(nil),     // 158: waystation.v1.DeleteSharedLimitResponse
+	(*ListSharedLimitsRequest)(nil),       // 159: waystation.v1.ListSharedLimitsRequest
+	(*ListSharedLimitsResponse)(nil),      // 160: waystation.v1.ListSharedLimitsResponse
+	(*CheckSettingsRequest)(nil),          // 161: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 162: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 163: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 164: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 165: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 166: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 167: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 168: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 169: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 170: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 171: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 172: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 173: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 174: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 175: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 176: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 177: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 178: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 179: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 180: waystation.v1.DrainZoneResponse
+	(*UpdateSafety)(nil),                  // 181: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 182: waystation.v1.Event
+	(*Operation)(nil),                     // 183: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 184: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 185: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 186: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 187: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 188: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 189: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 190: waystation.v1.Addresses
+	(*Partition)(nil),                     // 191: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 192: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 193: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 194: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 195: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 196: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 197: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 198: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 199: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 200: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 201: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 202: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 203: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 204: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 205: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 206: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 207: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 208: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 209: waystation.v1.Grant
+	(*Key)(nil),                           // 210: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 211: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 212: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 213: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 214: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 215: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 216: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 217: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 218: waystation.v1.RevokeKeyResponse
+	(*ListKeysRequest)(nil),               // 219: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 220: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 221: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 222: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 223: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 224: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 225: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 226: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 227: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 228: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 229: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 230: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 231: waystation.v1.Setting
+	nil,                                   // 232: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 233: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 234: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 235: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 236: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 237: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 238: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 239: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 240: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 241: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 242: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 243: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 244: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 245: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 246: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 247: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 248: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	222, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	232, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	230, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	230, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	231, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	243, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	243, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	244, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
 	10,  // 7: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 8: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 9: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 10: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 11: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	198, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	208, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 13: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 14: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 15: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -19367,18 +20056,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 18: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 19: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 20: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	223, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	233, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 22: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 23: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 24: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 25: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	231, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	231, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	224, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	244, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	244, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	234, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 29: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 30: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 31: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	231, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	244, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 33: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 34: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 35: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -19389,342 +20078,361 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 40: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 41: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 42: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	231, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	244, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 44: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 45: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 46: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 47: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 48: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	231, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	244, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	81,  // 50: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 51: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	231, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	244, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 53: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	231, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	231, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	244, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	244, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 56: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 57: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	231, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	244, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 59: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 60: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	73,  // 61: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	231, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	231, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	244, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	244, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	72,  // 64: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	231, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	231, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	231, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	231, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	244, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	244, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	244, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	244, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	80,  // 69: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	231, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	231, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	244, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	244, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	78,  // 72: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	231, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	231, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	231, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	231, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	244, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	244, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	244, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	244, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	81,  // 77: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 78: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	231, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	231, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	231, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	244, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	244, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	244, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 82: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	231, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	231, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	244, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	244, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 85: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	230, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	230, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	230, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	230, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	230, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	225, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	230, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	230, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	230, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	230, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	226, // 96: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	86,  // 97: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
-	88,  // 98: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
-	89,  // 99: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	231, // 100: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	231, // 101: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	230, // 102: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
-	90,  // 103: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
-	91,  // 104: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
-	90,  // 105: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
-	87,  // 106: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
-	94,  // 107: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
-	95,  // 108: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	231, // 109: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	231, // 110: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
-	86,  // 111: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	87,  // 112: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
-	86,  // 113: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	87,  // 114: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
-	100, // 115: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	231, // 116: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
-	87,  // 117: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	109, // 118: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
-	110, // 119: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	231, // 120: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	230, // 121: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
-	231, // 122: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	230, // 123: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	231, // 124: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	230, // 125: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	121, // 126: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	231, // 127: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	124, // 128: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	231, // 129: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	72,  // 130: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	230, // 131: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	230, // 132: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	230, // 133: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	197, // 134: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	129, // 135: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	129, // 136: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	130, // 137: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	129, // 138: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	130, // 139: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	130, // 140: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	129, // 141: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	130, // 142: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 143: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	141, // 144: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	231, // 145: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	231, // 146: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	141, // 147: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	142, // 148: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	141, // 149: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	142, // 150: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	142, // 151: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	86,  // 152: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	129, // 153: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	141, // 154: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	86,  // 155: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	129, // 156: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	141, // 157: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	157, // 158: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	231, // 159: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	231, // 160: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	231, // 161: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	160, // 162: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	231, // 163: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	231, // 164: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	231, // 165: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	161, // 166: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	161, // 167: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	178, // 168: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	181, // 169: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	173, // 170: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	172, // 171: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	164, // 172: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	166, // 173: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	165, // 174: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	231, // 175: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	231, // 176: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	180, // 177: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	179, // 178: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	184, // 179: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	185, // 180: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	190, // 181: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	231, // 182: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	193, // 183: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	227, // 184: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	231, // 185: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	231, // 186: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	196, // 187: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	231, // 188: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	230, // 189: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	199, // 190: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	197, // 191: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	231, // 192: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	231, // 193: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	231, // 194: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	231, // 195: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	231, // 196: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	199, // 197: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	197, // 198: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	230, // 199: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	200, // 200: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	197, // 201: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	230, // 202: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	200, // 203: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	230, // 204: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	230, // 205: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	200, // 206: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	200, // 207: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	200, // 208: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	231, // 209: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	231, // 210: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	231, // 211: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	231, // 212: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	216, // 213: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	231, // 214: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	231, // 215: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 216: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 217: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	218, // 218: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 219: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	229, // 220: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 221: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	228, // 222: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 223: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 224: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 225: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	230, // 226: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	232, // 227: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	233, // 228: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	234, // 229: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	234, // 230: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	235, // 231: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	235, // 232: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	217, // 233: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	217, // 234: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	220, // 235: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	219, // 236: waystation.v1.json:type_name -> waystation.v1.JsonField
-	221, // 237: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 238: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 239: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 240: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 241: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 242: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 243: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 244: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 245: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 246: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 247: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 248: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 249: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 250: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 251: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 252: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 253: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 254: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 255: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 256: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	74,  // 257: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	76,  // 258: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	82,  // 259: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	84,  // 260: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	96,  // 261: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	98,  // 262: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	101, // 263: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	103, // 264: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	92,  // 265: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	107, // 266: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	111, // 267: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	105, // 268: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	113, // 269: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	115, // 270: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	117, // 271: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	119, // 272: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	122, // 273: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	125, // 274: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	127, // 275: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	131, // 276: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	133, // 277: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	135, // 278: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	137, // 279: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	139, // 280: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	143, // 281: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	145, // 282: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	147, // 283: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	149, // 284: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	151, // 285: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	153, // 286: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	191, // 287: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	194, // 288: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	155, // 289: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	158, // 290: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	162, // 291: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	174, // 292: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	176, // 293: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	167, // 294: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	169, // 295: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	182, // 296: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	186, // 297: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	188, // 298: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	201, // 299: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	203, // 300: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	205, // 301: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	207, // 302: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	209, // 303: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	212, // 304: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	214, // 305: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 306: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 307: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 308: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 309: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 310: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 311: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 312: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 313: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 314: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 315: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 316: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 317: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 318: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 319: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 320: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 321: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 322: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 323: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 324: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	75,  // 325: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	77,  // 326: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	83,  // 327: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	85,  // 328: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	97,  // 329: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	99,  // 330: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	102, // 331: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	104, // 332: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	93,  // 333: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	108, // 334: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	112, // 335: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	106, // 336: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	114, // 337: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	116, // 338: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	118, // 339: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	120, // 340: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	123, // 341: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	126, // 342: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	128, // 343: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	132, // 344: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	134, // 345: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	136, // 346: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	138, // 347: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	140, // 348: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	144, // 349: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	146, // 350: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	148, // 351: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	150, // 352: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	152, // 353: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	154, // 354: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	192, // 355: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	195, // 356: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	156, // 357: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	159, // 358: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	163, // 359: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	175, // 360: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	177, // 361: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	168, // 362: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	170, // 363: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	183, // 364: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	187, // 365: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	189, // 366: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	202, // 367: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	204, // 368: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	206, // 369: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	208, // 370: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	210, // 371: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	213, // 372: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	215, // 373: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	306, // [306:374] is the sub-list for method output_type
-	238, // [238:306] is the sub-list for method input_type
-	233, // [233:238] is the sub-list for extension type_name
-	227, // [227:233] is the sub-list for extension extendee
-	0,   // [0:227] is the sub-list for field type_name
+	243, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	243, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	243, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	243, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	243, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	235, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	243, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	243, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	243, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	243, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	236, // 96: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	237, // 97: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	238, // 98: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	239, // 99: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	86,  // 100: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
+	88,  // 101: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
+	89,  // 102: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
+	244, // 103: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	244, // 104: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	243, // 105: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	90,  // 106: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
+	91,  // 107: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
+	90,  // 108: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
+	87,  // 109: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
+	94,  // 110: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
+	95,  // 111: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
+	244, // 112: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	244, // 113: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	86,  // 114: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	87,  // 115: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
+	86,  // 116: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	87,  // 117: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
+	100, // 118: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
+	244, // 119: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	87,  // 120: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
+	109, // 121: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
+	110, // 122: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
+	244, // 123: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	243, // 124: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	244, // 125: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	243, // 126: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	244, // 127: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	243, // 128: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	121, // 129: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	244, // 130: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	124, // 131: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	244, // 132: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	72,  // 133: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	243, // 134: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	243, // 135: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	243, // 136: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	207, // 137: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	129, // 138: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	129, // 139: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	130, // 140: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	129, // 141: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	130, // 142: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	130, // 143: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	129, // 144: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	130, // 145: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 146: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	141, // 147: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	244, // 148: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	244, // 149: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	141, // 150: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	142, // 151: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	141, // 152: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	142, // 153: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	142, // 154: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	151, // 155: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
+	151, // 156: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	152, // 157: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	151, // 158: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	152, // 159: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	152, // 160: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
+	86,  // 161: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	129, // 162: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	141, // 163: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	151, // 164: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	86,  // 165: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	129, // 166: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	141, // 167: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	151, // 168: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	167, // 169: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	244, // 170: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	244, // 171: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	244, // 172: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	170, // 173: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	244, // 174: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	244, // 175: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	244, // 176: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	171, // 177: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	171, // 178: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	188, // 179: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	191, // 180: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	183, // 181: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	182, // 182: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	174, // 183: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	176, // 184: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	175, // 185: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	244, // 186: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	244, // 187: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	190, // 188: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	189, // 189: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	194, // 190: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	195, // 191: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	200, // 192: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	244, // 193: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	203, // 194: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	240, // 195: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	244, // 196: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	244, // 197: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	206, // 198: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	244, // 199: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	243, // 200: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	209, // 201: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	207, // 202: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	244, // 203: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	244, // 204: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	244, // 205: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	244, // 206: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	244, // 207: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	209, // 208: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	207, // 209: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	243, // 210: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	210, // 211: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	207, // 212: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	243, // 213: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	210, // 214: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	243, // 215: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	243, // 216: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	210, // 217: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	210, // 218: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	210, // 219: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	244, // 220: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	244, // 221: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	244, // 222: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	244, // 223: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	226, // 224: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	244, // 225: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	244, // 226: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 227: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 228: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	228, // 229: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 230: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	242, // 231: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 232: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	241, // 233: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 234: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 235: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 236: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	243, // 237: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	245, // 238: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	246, // 239: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	247, // 240: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	247, // 241: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	248, // 242: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	248, // 243: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	227, // 244: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	227, // 245: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	230, // 246: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	229, // 247: waystation.v1.json:type_name -> waystation.v1.JsonField
+	231, // 248: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 249: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 250: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 251: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 252: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 253: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 254: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 255: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 256: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 257: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 258: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 259: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 260: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 261: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 262: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 263: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 264: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 265: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 266: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 267: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	74,  // 268: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	76,  // 269: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	82,  // 270: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	84,  // 271: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	96,  // 272: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	98,  // 273: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	101, // 274: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	103, // 275: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	92,  // 276: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	107, // 277: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	111, // 278: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	105, // 279: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	113, // 280: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	115, // 281: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	117, // 282: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	119, // 283: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	122, // 284: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	125, // 285: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	127, // 286: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	131, // 287: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	133, // 288: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	135, // 289: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	137, // 290: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	139, // 291: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	143, // 292: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	145, // 293: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	147, // 294: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	149, // 295: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	153, // 296: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	155, // 297: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	157, // 298: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	159, // 299: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	161, // 300: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	163, // 301: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	201, // 302: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	204, // 303: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	165, // 304: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	168, // 305: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	172, // 306: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	184, // 307: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	186, // 308: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	177, // 309: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	179, // 310: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	192, // 311: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	196, // 312: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	198, // 313: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	211, // 314: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	213, // 315: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	215, // 316: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	217, // 317: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	219, // 318: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	222, // 319: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	224, // 320: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 321: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 322: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 323: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 324: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 325: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 326: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 327: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 328: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 329: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 330: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 331: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 332: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 333: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 334: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 335: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 336: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 337: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 338: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 339: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	75,  // 340: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	77,  // 341: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	83,  // 342: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	85,  // 343: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	97,  // 344: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	99,  // 345: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	102, // 346: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	104, // 347: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	93,  // 348: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	108, // 349: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	112, // 350: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	106, // 351: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	114, // 352: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	116, // 353: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	118, // 354: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	120, // 355: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	123, // 356: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	126, // 357: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	128, // 358: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	132, // 359: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	134, // 360: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	136, // 361: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	138, // 362: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	140, // 363: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	144, // 364: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	146, // 365: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	148, // 366: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	150, // 367: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	154, // 368: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	156, // 369: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	158, // 370: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	160, // 371: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	162, // 372: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	164, // 373: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	202, // 374: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	205, // 375: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	166, // 376: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	169, // 377: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	173, // 378: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	185, // 379: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	187, // 380: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	178, // 381: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	180, // 382: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	193, // 383: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	197, // 384: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	199, // 385: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	212, // 386: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	214, // 387: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	216, // 388: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	218, // 389: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	220, // 390: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	223, // 391: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	225, // 392: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	321, // [321:393] is the sub-list for method output_type
+	249, // [249:321] is the sub-list for method input_type
+	244, // [244:249] is the sub-list for extension type_name
+	238, // [238:244] is the sub-list for extension extendee
+	0,   // [0:238] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -19740,23 +20448,25 @@ func file_waystation_v1_waystation_proto_init() {
 	file_waystation_v1_waystation_proto_msgTypes[85].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[95].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[120].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[142].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[142].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[152].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
+		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[151].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[169].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[187].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[188].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[212].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[161].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[179].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[197].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[198].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[222].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   221,
+			NumMessages:   234,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

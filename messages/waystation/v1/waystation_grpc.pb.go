@@ -69,6 +69,10 @@ const (
 	Waystation_UpdateSchedule_FullMethodName        = "/waystation.v1.Waystation/UpdateSchedule"
 	Waystation_DeleteSchedule_FullMethodName        = "/waystation.v1.Waystation/DeleteSchedule"
 	Waystation_ListSchedules_FullMethodName         = "/waystation.v1.Waystation/ListSchedules"
+	Waystation_CreateSharedLimit_FullMethodName     = "/waystation.v1.Waystation/CreateSharedLimit"
+	Waystation_UpdateSharedLimit_FullMethodName     = "/waystation.v1.Waystation/UpdateSharedLimit"
+	Waystation_DeleteSharedLimit_FullMethodName     = "/waystation.v1.Waystation/DeleteSharedLimit"
+	Waystation_ListSharedLimits_FullMethodName      = "/waystation.v1.Waystation/ListSharedLimits"
 	Waystation_CheckSettings_FullMethodName         = "/waystation.v1.Waystation/CheckSettings"
 	Waystation_UpgradeCluster_FullMethodName        = "/waystation.v1.Waystation/UpgradeCluster"
 	Waystation_ListWorkers_FullMethodName           = "/waystation.v1.Waystation/ListWorkers"
@@ -231,7 +235,15 @@ type WaystationClient interface {
 	DeleteSchedule(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*DeleteScheduleResponse, error)
 	// ListSchedules returns the schedules, sorted by name.
 	ListSchedules(ctx context.Context, in *ListSchedulesRequest, opts ...grpc.CallOption) (*ListSchedulesResponse, error)
-	// CheckSettings validates the settings of a group, a namespace or a schedule, and returns them as
+	// CreateSharedLimit creates a limit that applies to several groups together. A group uses it if its setting `limit` names it.
+	CreateSharedLimit(ctx context.Context, in *CreateSharedLimitRequest, opts ...grpc.CallOption) (*CreateSharedLimitResponse, error)
+	// UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of the limit use them.
+	UpdateSharedLimit(ctx context.Context, in *UpdateSharedLimitRequest, opts ...grpc.CallOption) (*UpdateSharedLimitResponse, error)
+	// DeleteSharedLimit deletes a shared limit. It is refused while a group uses the limit.
+	DeleteSharedLimit(ctx context.Context, in *DeleteSharedLimitRequest, opts ...grpc.CallOption) (*DeleteSharedLimitResponse, error)
+	// ListSharedLimits returns the shared limits, sorted by name.
+	ListSharedLimits(ctx context.Context, in *ListSharedLimitsRequest, opts ...grpc.CallOption) (*ListSharedLimitsResponse, error)
+	// CheckSettings validates the settings of a group, a namespace, a schedule or a shared limit, and returns them as
 	// they would be stored for a new one. It changes nothing.
 	CheckSettings(ctx context.Context, in *CheckSettingsRequest, opts ...grpc.CallOption) (*CheckSettingsResponse, error)
 	// UpgradeCluster turns on all features of the running version. Older versions can then no longer
@@ -771,6 +783,46 @@ func (c *waystationClient) ListSchedules(ctx context.Context, in *ListSchedulesR
 	return out, nil
 }
 
+func (c *waystationClient) CreateSharedLimit(ctx context.Context, in *CreateSharedLimitRequest, opts ...grpc.CallOption) (*CreateSharedLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CreateSharedLimitResponse)
+	err := c.cc.Invoke(ctx, Waystation_CreateSharedLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) UpdateSharedLimit(ctx context.Context, in *UpdateSharedLimitRequest, opts ...grpc.CallOption) (*UpdateSharedLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateSharedLimitResponse)
+	err := c.cc.Invoke(ctx, Waystation_UpdateSharedLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) DeleteSharedLimit(ctx context.Context, in *DeleteSharedLimitRequest, opts ...grpc.CallOption) (*DeleteSharedLimitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteSharedLimitResponse)
+	err := c.cc.Invoke(ctx, Waystation_DeleteSharedLimit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ListSharedLimits(ctx context.Context, in *ListSharedLimitsRequest, opts ...grpc.CallOption) (*ListSharedLimitsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListSharedLimitsResponse)
+	err := c.cc.Invoke(ctx, Waystation_ListSharedLimits_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waystationClient) CheckSettings(ctx context.Context, in *CheckSettingsRequest, opts ...grpc.CallOption) (*CheckSettingsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CheckSettingsResponse)
@@ -1129,7 +1181,15 @@ type WaystationServer interface {
 	DeleteSchedule(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error)
 	// ListSchedules returns the schedules, sorted by name.
 	ListSchedules(context.Context, *ListSchedulesRequest) (*ListSchedulesResponse, error)
-	// CheckSettings validates the settings of a group, a namespace or a schedule, and returns them as
+	// CreateSharedLimit creates a limit that applies to several groups together. A group uses it if its setting `limit` names it.
+	CreateSharedLimit(context.Context, *CreateSharedLimitRequest) (*CreateSharedLimitResponse, error)
+	// UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of the limit use them.
+	UpdateSharedLimit(context.Context, *UpdateSharedLimitRequest) (*UpdateSharedLimitResponse, error)
+	// DeleteSharedLimit deletes a shared limit. It is refused while a group uses the limit.
+	DeleteSharedLimit(context.Context, *DeleteSharedLimitRequest) (*DeleteSharedLimitResponse, error)
+	// ListSharedLimits returns the shared limits, sorted by name.
+	ListSharedLimits(context.Context, *ListSharedLimitsRequest) (*ListSharedLimitsResponse, error)
+	// CheckSettings validates the settings of a group, a namespace, a schedule or a shared limit, and returns them as
 	// they would be stored for a new one. It changes nothing.
 	CheckSettings(context.Context, *CheckSettingsRequest) (*CheckSettingsResponse, error)
 	// UpgradeCluster turns on all features of the running version. Older versions can then no longer
@@ -1333,6 +1393,18 @@ func (UnimplementedWaystationServer) DeleteSchedule(context.Context, *DeleteSche
 }
 func (UnimplementedWaystationServer) ListSchedules(context.Context, *ListSchedulesRequest) (*ListSchedulesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSchedules not implemented")
+}
+func (UnimplementedWaystationServer) CreateSharedLimit(context.Context, *CreateSharedLimitRequest) (*CreateSharedLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateSharedLimit not implemented")
+}
+func (UnimplementedWaystationServer) UpdateSharedLimit(context.Context, *UpdateSharedLimitRequest) (*UpdateSharedLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateSharedLimit not implemented")
+}
+func (UnimplementedWaystationServer) DeleteSharedLimit(context.Context, *DeleteSharedLimitRequest) (*DeleteSharedLimitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteSharedLimit not implemented")
+}
+func (UnimplementedWaystationServer) ListSharedLimits(context.Context, *ListSharedLimitsRequest) (*ListSharedLimitsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSharedLimits not implemented")
 }
 func (UnimplementedWaystationServer) CheckSettings(context.Context, *CheckSettingsRequest) (*CheckSettingsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckSettings not implemented")
@@ -2242,6 +2314,78 @@ func _Waystation_ListSchedules_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waystation_CreateSharedLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateSharedLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).CreateSharedLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_CreateSharedLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).CreateSharedLimit(ctx, req.(*CreateSharedLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_UpdateSharedLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateSharedLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).UpdateSharedLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_UpdateSharedLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).UpdateSharedLimit(ctx, req.(*UpdateSharedLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_DeleteSharedLimit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteSharedLimitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).DeleteSharedLimit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_DeleteSharedLimit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).DeleteSharedLimit(ctx, req.(*DeleteSharedLimitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ListSharedLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListSharedLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ListSharedLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ListSharedLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ListSharedLimits(ctx, req.(*ListSharedLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waystation_CheckSettings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CheckSettingsRequest)
 	if err := dec(in); err != nil {
@@ -2799,6 +2943,22 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListSchedules",
 			Handler:    _Waystation_ListSchedules_Handler,
+		},
+		{
+			MethodName: "CreateSharedLimit",
+			Handler:    _Waystation_CreateSharedLimit_Handler,
+		},
+		{
+			MethodName: "UpdateSharedLimit",
+			Handler:    _Waystation_UpdateSharedLimit_Handler,
+		},
+		{
+			MethodName: "DeleteSharedLimit",
+			Handler:    _Waystation_DeleteSharedLimit_Handler,
+		},
+		{
+			MethodName: "ListSharedLimits",
+			Handler:    _Waystation_ListSharedLimits_Handler,
 		},
 		{
 			MethodName: "CheckSettings",

@@ -12,7 +12,7 @@ import (
 	"github.com/waystation/waystation/node/internal/admin/scheduler"
 )
 
-// CheckSettings validates the settings of a group, namespace or schedule, and returns them as they would be stored.
+// CheckSettings validates the settings of a group, namespace, schedule or shared limit, and returns them as they would be stored.
 func (a *Admin) CheckSettings(_ context.Context, q *waystationv1.CheckSettingsRequest) (*waystationv1.CheckSettingsResponse, error) {
 	var err error
 	resp := &waystationv1.CheckSettingsResponse{}
@@ -23,8 +23,13 @@ func (a *Admin) CheckSettings(_ context.Context, q *waystationv1.CheckSettingsRe
 		resp.Namespace, err = a.checkNamespace(q.GetName(), x.Namespace)
 	case *waystationv1.CheckSettingsRequest_Schedule:
 		resp.Schedule, err = scheduler.Check(q.GetName(), x.Schedule, a.limitsWithContent(q.GetMaxPacketBytes()))
+	case *waystationv1.CheckSettingsRequest_SharedLimit:
+		var limit *repository.SharedLimit
+		if limit, err = checkSharedLimit(q.GetName(), x.SharedLimit); err == nil {
+			resp.SharedLimit = sharedLimitToProto(limit, nil).GetSettings()
+		}
 	default:
-		err = refuse.Invalid("settings", "are missing: give those of a group, a namespace or a schedule")
+		err = refuse.Invalid("settings", "are missing: give those of a group, a namespace, a schedule or a shared limit")
 	}
 	if err != nil {
 		return nil, err
@@ -39,6 +44,9 @@ func (a *Admin) checkGroup(name string, s *waystationv1.GroupSettings) (*waystat
 	cfg := defaultGroupConfig(&a.Settings.Seed, name)
 	if err := applyGroupSettings(&cfg, s, true); err != nil {
 		return nil, err
+	}
+	if s.GetLimit() != "" { // the limit need not exist yet
+		cfg.Shared = &repository.SharedLimit{Name: s.GetLimit()}
 	}
 	g, err := groupToProto(meta.ConsumerGroup{Name: name, Settings: cfg.Append(nil)})
 	return g.GetSettings(), err

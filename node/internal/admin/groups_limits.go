@@ -25,6 +25,44 @@ func (u *settingsUpdate) period(field, limitField string, givenLimit *uint32, gi
 	}
 }
 
+// The API shows a rate limit or a budget as its window with the shortest period, and a text with the others. In the
+// record a window stays where it was first stored, so that it keeps its count when other windows change.
+
+// shortestFirst returns a copy of c that has only the shortest window of each limit, and the other windows by kind.
+func shortestFirst(c *repository.GroupConfig) (shown repository.GroupConfig, more [2][]repository.Limit) {
+	own := c.OwnLimits()
+	first := repository.LimitSet{repository.ResourceSlots: own[repository.ResourceSlots]}
+	for kind := range more {
+		if list := own.Windows(repository.Resource(kind)); len(list) > 0 {
+			first[kind], more[kind] = list[0], list[1:]
+		}
+	}
+	shown = *c
+	shown.SetOwnLimits(first)
+	return shown, more
+}
+
+// windows stores the group's rate limit and budget. c has their new first windows, `was` is what was stored before, and
+// `more` are the further windows that the API showed before.
+func (u *settingsUpdate) windows(c *repository.GroupConfig, was repository.LimitSet, more [2][]repository.Limit) {
+	first := c.OwnLimits()
+	for i, x := range []struct {
+		field, moreField string
+		given            *uint32
+		moreGiven        *string
+	}{{"rate_limit", "more_rate_limits", u.s.RateLimit, u.s.MoreRateLimits}, {"budget", "more_budgets", u.s.Budget, u.s.MoreBudgets}} {
+		kind := repository.Resource(i)
+		if x.moreGiven != nil {
+			more[kind] = u.parseLimit(x.moreField, "", kind, *x.moreGiven)
+		} else if x.given != nil {
+			more[kind] = nil
+		}
+		was.SetWindows(kind, u.checkWindows(x.field, "", kind, append([]repository.Limit{first[kind]}, more[kind]...)))
+	}
+	was[repository.ResourceSlots] = first[repository.ResourceSlots]
+	c.SetOwnLimits(was)
+}
+
 // The method newest checks newest_by, and the settings debounce and stop_superseded. Clearing a setting also clears its dependent settings.
 func (u *settingsUpdate) newest(c *repository.GroupConfig) {
 	s := u.s

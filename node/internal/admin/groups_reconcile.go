@@ -19,6 +19,7 @@ import (
 type reconcileProgress struct {
 	namespaces       atomic.Pointer[meta.View] // every partition has this view's namespaces; also read by readiness
 	groups           *meta.View                // this view's groups are active
+	limitCopies      *meta.View                // the groups in this view have current copies of their shared limits
 	scans            map[repository.PartitionID]partitionScan
 	producersDropped uint32 // meta.View.Deletions when the orphaned producers were last deleted
 
@@ -40,7 +41,7 @@ func (g *Groups) reconcile(ctx context.Context) error {
 	g.deactivateDeleted()
 	dropped := g.dropDeletedFromPartitions(ctx)
 	v := g.Meta.View()
-	return errors.Join(dropped, g.spreadNamespaces(ctx, v), g.activateChanged(ctx, v), g.dropOrphanedProducers(ctx, v))
+	return errors.Join(dropped, g.spreadNamespaces(ctx, v), g.activateChanged(ctx, v), g.reconcileLimitCopies(ctx, v), g.dropOrphanedProducers(ctx, v))
 }
 
 // Reconciled reports whether all groups have been made available on this node at least once since its start.

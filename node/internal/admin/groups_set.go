@@ -40,6 +40,9 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 	if err := g.checkLimit(ctx, name); err != nil {
 		return nil, err
 	}
+	if err := a.useSharedLimit(ctx, &cfg, s); err != nil {
+		return nil, err
+	}
 	// A group from before the level cannot have such settings, so this is no repetition.
 	if v := g.Meta.View(); v.Cluster.FeatureLevel < meta.FeatureManaged && (cfg.Paused || !cfg.Filter.IsZero()) {
 		if _, exists := v.Group(name); exists { // refused here, so that the request does not raise the level
@@ -74,6 +77,9 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 			return nil, err
 		}
 		if err := applyGroupSettings(&cfg, q.GetSettings(), false); err != nil {
+			return nil, err
+		}
+		if err := a.useSharedLimit(ctx, &cfg, q.GetSettings()); err != nil {
 			return nil, err
 		}
 		if err := g.requireFeatureLevel(ctx, &cfg); err != nil {
@@ -156,16 +162,19 @@ func groupToProto(record meta.ConsumerGroup) (*waystationv1.Group, error) {
 
 func groupSettingsOf(c *repository.GroupConfig) *waystationv1.GroupSettings {
 	s := &waystationv1.GroupSettings{Start: new(formatStart(c)), Repos: c.Filter.Repos, Kinds: c.Filter.Kinds, KindResultTtl: map[string]*durationpb.Duration{}}
-	groupFields().load(c, s, true)
+	shown, more := shortestFirst(c)
+	groupFields().load(&shown, s, true)
+	s.MoreRateLimits = new(limitText(repository.ResourcePackets, more[repository.ResourcePackets]))
+	s.MoreBudgets = new(limitText(repository.ResourceCost, more[repository.ResourceCost]))
+	if s.Limit = new(""); c.Shared != nil {
+		s.Limit = new(c.Shared.Name)
+	}
 	least, _ := c.WorkerRates() // WorkerRates applies the default minimum
 	s.WorkerRateMin = new(uint32(least))
 	for _, x := range c.KindTTLs {
 		s.KindResultTtl[x.Kind] = msToProto(x.TTLMs)
 	}
-	s.TenantWeight = map[string]uint32{}
-	for _, x := range c.TenantWeights {
-		s.TenantWeight[x.Tenant] = uint32(x.Weight)
-	}
+	tenantsToProto(&c.Fairness, s)
 	variantToProto(&c.Variant, s)
 	return s
 }

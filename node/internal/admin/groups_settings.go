@@ -30,12 +30,17 @@ func applyGroupSettings(c *repository.GroupConfig, s *waystationv1.GroupSettings
 	x.patterns("repos", s.GetRepos(), api.RepoPatterns, creating, &c.Filter.Repos)
 	x.patterns("kinds", s.GetKinds(), api.KindPatterns, creating, &c.Filter.Kinds)
 	x.checkVariantMatch()
+	was := c.OwnLimits()
+	var more [2][]repository.Limit
+	*c, more = shortestFirst(c)
 	x.store(groupFields(), s, c)
 	x.periods(c)
+	x.windows(c, was, more)
 	x.newest(c)
 	x.workerRate(c)
 	x.kindTTLs(c)
 	x.tenants(c)
+	x.tenantLimits(c)
 	x.variant(c)
 	x.checkConsistency(c)
 	if x.err == nil && c.BackoffMaxMs < c.BackoffBaseMs {

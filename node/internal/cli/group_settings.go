@@ -49,8 +49,10 @@ func groupFlags(fs *pflag.FlagSet, creating bool) (settings func() (*waystationv
 // checkSettingsKnown returns an error if an older node has ignored one of the given settings.
 func checkSettingsKnown(given *waystationv1.GroupSettings, g *waystationv1.Group) error {
 	s, ignored := setting.Ignored(given, g.GetSettings())
-	if len(given.GetTenantWeight()) > 0 && g.GetSettings() != nil && g.GetSettings().FairBy == nil { // an empty map would not show that
-		s, ignored = setting.Find(given, "tenant_weight")
+	for _, x := range setting.Declared(given) { // an empty map in the answer would not show that the node is too old
+		if strings.HasPrefix(x.Name(), "tenant_") && !x.IsZero(given) && g.GetSettings() != nil && g.GetSettings().FairBy == nil {
+			s, ignored = x, true
+		}
 	}
 	if !ignored {
 		return checkFilterKnown(given, g)
@@ -116,7 +118,7 @@ func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 			row(x.GetRateLimit() == 0, "none")
 		case "budget":
 			row(x.GetBudget() > 0, "%s", s.Rate(x))
-		case "max_in_flight", "fair_by", "newest_by", "debounce", "debounce_max":
+		case "max_in_flight", "limit", "fair_by", "newest_by", "debounce", "debounce_max":
 			row(!s.IsZero(x), "%s", s.Format(s.In(x)))
 		case "stop_superseded":
 			row(x.GetStopSuperseded(), "yes")
@@ -126,10 +128,8 @@ func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 			for _, kind := range slices.Sorted(maps.Keys(x.GetKindResultTtl())) {
 				fmt.Fprintf(w, "%s %s\t%v\n", s.GetLabel(), command.Printable(kind), x.GetKindResultTtl()[kind].AsDuration())
 			}
-		case "tenant_weight":
-			for _, tenant := range slices.Sorted(maps.Keys(x.GetTenantWeight())) {
-				fmt.Fprintf(w, "%s %s\t%d\n", s.GetLabel(), command.Printable(tenant), x.GetTenantWeight()[tenant])
-			}
+		case "tenant_weight", "tenant_max_in_flight", "tenant_rate_limit", "tenant_budget":
+			printTenantRows(w, s, x)
 		case "variant":
 			row(x.GetVariant() != "", "%s, %s of the repositories", x.GetVariant(), apijson.Percent(x.GetVariantShare()))
 		case "variant_match":
@@ -142,6 +142,23 @@ func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 		default:
 			row(s.GetLabel() != "", "%s", groupValue(s, x))
 		}
+	}
+}
+
+// printTenantRows prints a row for each entry of a setting for tenants. The entry for all tenants comes first.
+func printTenantRows(w io.Writer, s setting.Setting, x *waystationv1.GroupSettings) {
+	values := map[string]string{}
+	for key, value := range s.In(x).Map().Range {
+		if values[key.String()] = value.String(); value.String() == "0" {
+			values[key.String()] = "none"
+		}
+	}
+	if value, ok := values[s.DefaultKey()]; ok {
+		fmt.Fprintf(w, "%s each tenant\t%s\n", s.GetLabel(), command.Printable(value))
+		delete(values, s.DefaultKey())
+	}
+	for _, tenant := range slices.Sorted(maps.Keys(values)) {
+		fmt.Fprintf(w, "%s %s\t%s\n", s.GetLabel(), command.Printable(tenant), command.Printable(values[tenant]))
 	}
 }
 

@@ -61,7 +61,7 @@ func defineSettingFlag(fs *pflag.FlagSet, s setting.Setting) {
 		fs.Var(&textFlag{kind: map[setting.Type]string{setting.Duration: "duration", setting.Size: "size", setting.Count: "uint64"}[s.Type]}, name, help)
 	case s.IsRate():
 		fs.Var(&textFlag{text: "0", kind: "uint32"}, name, help)
-	case s.Field.IsList():
+	case s.Field.IsList() || s.DefaultKey() != "":
 		fs.StringArray(name, nil, help)
 	case s.Field.IsMap():
 		fs.StringToString(name, nil, help)
@@ -82,7 +82,9 @@ func defineSettingFlag(fs *pflag.FlagSet, s setting.Setting) {
 // readSettingFlag copies a flag's value into m. If the value is invalid, the error message begins with that value.
 func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Message) error {
 	value := fs.Lookup(s.FlagName()).Value
-	if list, ok := value.(pflag.SliceValue); ok {
+	if list, ok := value.(pflag.SliceValue); ok && s.Field.IsMap() {
+		return readEntries(list.GetSlice(), s, m)
+	} else if ok {
 		for _, pattern := range splitPatterns(list.GetSlice()) {
 			m.Mutable(s.Field).List().Append(protoreflect.ValueOfString(pattern))
 		}
@@ -116,6 +118,21 @@ func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Messag
 	default:
 		return fmt.Errorf("%q: %w", text, err)
 	}
+}
+
+// readEntries reads the values of a flag of the form [KEY=]VALUE. A value may contain commas, and a key may contain anything.
+func readEntries(list []string, s setting.Setting, m protoreflect.Message) error {
+	for _, text := range list {
+		key, value := s.DefaultKey(), text
+		if at := strings.LastIndex(text, "="); at >= 0 {
+			key, value = text[:at], text[at+1:]
+		}
+		if strings.Contains(key, "=") && strings.Contains(key, ",") {
+			return fmt.Errorf("%q: want one entry: repeat the flag for each", text)
+		}
+		m.Mutable(s.Field).Map().Set(protoreflect.ValueOfString(key).MapKey(), protoreflect.ValueOfString(value))
+	}
+	return nil
 }
 
 func readRateFlag(text string, s setting.Setting, m protoreflect.Message) error {

@@ -144,6 +144,14 @@ func (h *Handler) schedule(w http.ResponseWriter, r *http.Request, p requestPara
 	return err
 }
 
+func (h *Handler) sharedLimit(w http.ResponseWriter, r *http.Request, p requestParams) error {
+	_, response, err := h.invoke(w, r, p)
+	if list, _ := response.(*waystationv1.ListSharedLimitsResponse); err == nil {
+		h.writeResponse(w, nil, list.GetLimits()[0])
+	}
+	return err
+}
+
 func (h *Handler) redrive(w http.ResponseWriter, r *http.Request, p requestParams) error {
 	q, err := h.readDeadLetterSelection(w, r, p)
 	if err != nil {

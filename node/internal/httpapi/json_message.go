@@ -74,6 +74,9 @@ func (r *jsonReader) extraKey(request proto.Message) {
 func (r *jsonReader) field(m protoreflect.Message, k *apijson.Key, l *wire.Limits) {
 	s, isSetting := setting.Of(k.Field)
 	switch f := k.Field; {
+	case k.Options.GetDefaultKey() != "" && r.peek() != '{':
+		entries := m.Mutable(f).Map()
+		entries.Set(protoreflect.ValueOfString(k.Options.GetDefaultKey()).MapKey(), r.value(k, f.MapValue(), entries.NewValue(), l))
 	case f.IsMap():
 		entries := m.Mutable(f).Map()
 		r.object(func(name string) {
@@ -89,7 +92,7 @@ func (r *jsonReader) field(m protoreflect.Message, k *apijson.Key, l *wire.Limit
 		r.rate(m, f)
 	case isSetting && s.Type == setting.Count && r.peek() == '"':
 		m.Set(f, s.Number(r.count(bits.Len64(s.Number(math.MaxUint64).Uint()), s.ParseCount)))
-	case apijson.MessageName(f) == apijson.Duration && m.Has(f):
+	case m.Has(f) && (apijson.MessageName(f) == apijson.Duration || isSetting && s.IsPartOfRate(m.Interface())):
 		r.fail(`is already part of a limit such as "50/m": leave one of them out`)
 	default:
 		m.Set(f, r.value(k, f, m.NewField(f), l))
@@ -106,6 +109,8 @@ func (r *jsonReader) value(k *apijson.Key, f protoreflect.FieldDescriptor, empty
 		return protoreflect.ValueOfUint32(r.percent())
 	case format == waystationv1.JsonField_SIZE:
 		return protoreflect.ValueOfUint64(r.byteSize())
+	case format == waystationv1.JsonField_TEXT_OR_NUMBER && '0' <= r.peek() && r.peek() <= '9':
+		return protoreflect.ValueOfString(padFraction(r.digits()))
 	case f.Kind() == protoreflect.StringKind:
 		return protoreflect.ValueOfString(r.text())
 	case f.Kind() == protoreflect.BoolKind:
@@ -133,17 +138,25 @@ func (r *jsonReader) value(k *apijson.Key, f protoreflect.FieldDescriptor, empty
 
 // rate reads a number or a string such as "50/m". It sets the field f and the matching period field.
 func (r *jsonReader) rate(m protoreflect.Message, f protoreflect.FieldDescriptor) {
-	text, padding := "0", ""
+	text, padded := "0", "0"
 	if r.peek() == '"' {
 		text = r.text()
+		padded = text
 	} else if !r.null() {
-		if text = r.digits(); strings.Contains(text, ".") {
-			padding = "000" // the extra zeros stop SetRate from mistaking the decimal point for a thousands separator
-		}
+		text = r.digits()
+		padded = padFraction(text)
 	}
-	if err := apijson.SetRate(m, f, text+padding); err != nil {
+	if err := apijson.SetRate(m, f, padded); err != nil {
 		r.fail("%.40q: %v", text, err)
 	}
+}
+
+// padFraction appends zeros to a JSON number with a fraction, so that its point is not mistaken for a thousands separator.
+func padFraction(number string) string {
+	if strings.Contains(number, ".") {
+		return number + "000"
+	}
+	return number
 }
 
 // count reads either a number that fits the given bit size, or a string such as "40k". It passes a string to the given function for parsing.

@@ -57,7 +57,8 @@ func (h *Handler) ownHandlers() map[string]httpHandler {
 		"Pull": h.pull, "Settle": h.settle, "Renew": h.renew, "WriteOutput": h.writeOutput, "ReadOutput": h.followOutput,
 		"Work": h.work, "SendToStream": h.sendToStream, "CloseStream": h.closeStream, "ServeMCP": h.serveMCP,
 		"LookupPacket": h.readStored, "ReadPackets": h.readStored, "CancelPacket": h.cancel, "ErasePacket": h.erase,
-		"GetGroup": h.group, "GetSchedule": h.schedule, "RedriveDeadLetters": h.redrive, "DiscardDeadLetters": h.discard,
+		"GetGroup": h.group, "GetSchedule": h.schedule, "GetSharedLimit": h.sharedLimit,
+		"RedriveDeadLetters": h.redrive, "DiscardDeadLetters": h.discard,
 		"CheckHealth": h.healthz, "CheckReadiness": h.readyz, "GetMetrics": h.metrics, "GetGroupMetrics": h.groupMetrics, "GetOpenAPI": h.openAPI,
 		"GetConsoleSession": h.ifConsole(h.consoleSession), "SignIn": h.ifConsole(h.signIn), "SignOut": h.ifConsole(h.signOut),
 	}

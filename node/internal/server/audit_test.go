@@ -54,6 +54,9 @@ func changesOfATeam(mark string) []auditedChange {
 			"UpdateSchedule", `{"name":"s","definition":{"cron":"1 0 29 2 *",` + packet + `}}`, "POST /v1/schedules/s", `{"cron":"1 0 29 2 *",` + packet + `}`,
 			`{"name":"s","definition":{"cron":"1 0 29 2 *","packet":{"repo_id":"s"}}}`, "ok",
 		},
+		{"CreateSharedLimit", `{"name":"l","settings":{"budget":"5/m"}}`, "POST /v1/limits", `{"name":"l","budget":"5/m"}`, `{"name":"l","settings":{"budget":"5/m"}}`, "ok"},
+		{"UpdateSharedLimit", `{"name":"l","settings":{"budget":"6"}}`, "POST /v1/limits/l", `{"budget":6}`, `{"name":"l","settings":{"budget":"6"}}`, "ok"},
+		{"DeleteSharedLimit", `{"name":"l"}`, "DELETE /v1/limits/l", "", `{"name":"l"}`, "ok"},
 		{"DeleteSchedule", `{"name":"s"}`, "DELETE /v1/schedules/s", "", `{"name":"s"}`, "ok"},
 		{
 			"CreateKey", `{"name":"k","grant":{"repos":["a"],"webhook":"github"},"webhook_secret":"` + auditedSecret + `"}`,

@@ -109,7 +109,7 @@ func TestRateLimitIsExactWhenALeaderIsKilled(t *testing.T) {
 	for _, home := range []bool{true, false} {
 		withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 			nodes[0].postOK("/v1/groups", `{"name":"g","rate_limit":20,"rate_period":"1m"}`)
-			at := repository.HomeOf(testkit.Must(nodes[0].delivery.GroupID("g")), 3)
+			at := repository.Pool{Group: testkit.Must(nodes[0].delivery.GroupID("g"))}.Home(3)
 			if !home {
 				at = (at + 1) % 3
 			}

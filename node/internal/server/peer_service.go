@@ -46,6 +46,11 @@ func (s loanService) NotifyBorrower(ctx context.Context, q *peerv1.NotifyBorrowe
 	return out, api.GRPCError(err)
 }
 
+// TenantUse implements peerv1.PeerServer.
+func (s loanService) TenantUse(ctx context.Context, q *peerv1.TenantUseRequest) (*peerv1.TenantUseResponse, error) {
+	return s.delivery.TenantUse(ctx, q)
+}
+
 // callLeader forwards to route.Router.CallLeader. The delivery service needs this wrapper, because it is created before the router.
 func (n *node) callLeader(ctx context.Context, p repository.PartitionID, method string, q proto.Message, answer any) (local bool, err error) {
 	return n.router.CallLeader(ctx, p, method, q, answer)

@@ -11,7 +11,28 @@ import (
 type Account struct {
 	Loan           Loan
 	Leases, Trials uint64 // the used amounts of ResourceSlots and ResourceTrials
-	Packets, Cost  Window
+	Windows        [Resources]Window
+}
+
+// Follow restarts the loan if the group has moved to another home, and forgets the charges to limits that no longer apply.
+func (a *Account) Follow(c *GroupConfig) {
+	for r, limit := range c.AllLimits() {
+		if r >= kinds && limit.Most == 0 || r >= SetResources && c.Joins != a.Loan.Joins {
+			a.Windows[r] = nil
+		}
+	}
+	a.Loan.Merge(Loan{Joins: c.Joins})
+}
+
+// AppendMeters appends the meters of the group's own and shared limits. Those of the first rate limit and budget are
+// included even if these are not set, as they were before LevelTenants.
+func (a *Account) AppendMeters(list Meters, c *GroupConfig) Meters {
+	for i, limit := range c.AllLimits() {
+		if r := Resource(i); r.HasPeriod() && (r < kinds || limit.Most != 0) {
+			list = append(list, Meter{r.Kind(), limit.Period, &a.Windows[r]})
+		}
+	}
+	return list
 }
 
 // Merge updates the account's loan from another copy. If that copy has a newer hold, the count of trial packets in flight is reset.
@@ -23,15 +44,30 @@ func (a *Account) Merge(other Loan) {
 }
 
 func (a *Account) append(b []byte) []byte {
-	return a.Cost.append(a.Packets.append(AppendUvarints(a.Loan.Append(b), a.Leases, a.Trials)))
+	b = AppendUvarints(a.Loan.Append(b), a.Leases, a.Trials)
+	for r := range Resource(Resources) {
+		if r <= ResourceCost {
+			b = a.Windows[r].append(b)
+		} else if len(a.Windows[r]) > 0 {
+			b = a.Windows[r].append(append(b, furtherWindowTag, byte(r)))
+		}
+	}
+	return b
 }
+
+// furtherWindowTag precedes each window of an Account after the first two. It differs from the versions of a group's
+// record, which follow the account.
+const furtherWindowTag = 5
 
 func readAccount(d *decode.Decoder) *Account {
 	a := &Account{}
 	a.Loan.Read(d)
 	a.Leases, a.Trials = d.Uvarint(), d.Uvarint()
-	a.Packets.decode(d)
-	a.Cost.decode(d)
+	a.Windows[ResourcePackets].decode(d)
+	a.Windows[ResourceCost].decode(d)
+	for d.Tag(furtherWindowTag) {
+		a.Windows[d.UvarintUpTo(Resources-1)].decode(d)
+	}
 	return a
 }
 
@@ -121,4 +157,5 @@ type Charge struct {
 	AtMs          int64
 	Packets, Cost uint64
 	HoldEpoch     uint64 // the hold's epoch if the lease is a trial after a group hold, otherwise 0
+	Tenant        string // the tenant whose Tally counts the lease, or ""; requires LevelTenants
 }

@@ -16,6 +16,7 @@ import (
 type Fairness struct {
 	FairBy        string         // "owner" or "meta:NAME"; empty: the group has no tenants
 	TenantWeights []TenantWeight // sorted, without duplicates
+	TenantLimits  []TenantLimit  // sorted by tenant and kind, without duplicates
 }
 
 // TenantWeight is the weight of one tenant. All other tenants have the weight 1.
@@ -25,7 +26,7 @@ type TenantWeight struct {
 }
 
 const (
-	// MaxTenantWeights limits Fairness.TenantWeights.
+	// MaxTenantWeights limits Fairness.TenantWeights, and the tenants that have their own TenantLimit.
 	MaxTenantWeights = 256
 	// MaxTenantBytes limits the name of a tenant. Longer names are cut.
 	MaxTenantBytes = 128

@@ -26,6 +26,7 @@ const (
 	// LevelFinished moves an unordered repository into a dedup bucket once its packets are settled. From this
 	// level a redrive or discard also follows a changed order policy at once.
 	LevelFinished = 14
-	// LevelTenants allows groups with tenants, and lets operators end a wait or promote a lane.
+	// LevelTenants allows groups with tenants, shared limits and limits with several periods. It also lets operators
+	// end a wait or promote a lane.
 	LevelTenants = 15
 )

@@ -35,6 +35,7 @@ type GroupConfig struct {
 	Newest
 	Quota
 	Fairness
+	MoreLimits
 }
 
 // DefaultGroupConfig returns the documented default settings of a group.
@@ -55,7 +56,7 @@ func (c *GroupConfig) Append(b []byte) []byte {
 	}
 	b = append(b, byte(c.Start), byte(c.OrderPolicy))
 	b = c.appendFilterAndPause(c.appendStart(c.appendDispatch(c.appendTTLs(b))))
-	return c.appendVariant(c.appendFairness(c.appendQuota(c.appendNewest(b))))
+	return c.appendVariant(c.appendTenantLimits(c.appendMoreLimits(c.appendFairness(c.appendQuota(c.appendNewest(b))))))
 }
 
 // Decode reads what Append wrote.
@@ -73,6 +74,8 @@ func (c *GroupConfig) Decode(b []byte) error {
 	c.decodeNewest(&d)
 	c.decodeQuota(&d)
 	c.decodeFairness(&d)
+	c.decodeMoreLimits(&d)
+	c.decodeTenantLimits(&d)
 	if err := cmp.Or(c.decodeVariant(&d), d.Err()); err != nil {
 		return fmt.Errorf("decode group settings: %w", err)
 	}

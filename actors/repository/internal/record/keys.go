@@ -266,6 +266,11 @@ func (k *Keys) Borrower(g GroupID, p PartitionID) []byte {
 	return k.keepKeyBuf(AppendU32(AppendU32(k.Table(TableBorrower), uint32(g)), uint32(p)))
 }
 
+// Tally returns the key of a Tally. The group is 0 for that of a shared limit.
+func (k *Keys) Tally(g GroupID, name string) []byte {
+	return k.keepKeyBuf(k.laneKey(TableTally, g, name))
+}
+
 // Output returns the key of an Output.
 func (k *Keys) Output(g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(k.laneKey(TableOutput, g, repo), uint64(s)))
@@ -277,7 +282,8 @@ func (k *Keys) OutputPage(g GroupID, repo string, s Seq, page uint32) []byte {
 }
 
 // Expiry returns the key of an expiry check that housekeeping runs at the given log time. If the group and the
-// sequence are 0, the check covers an unordered repository. Otherwise it covers the packet's live output.
+// sequence are 0, the check covers an unordered repository. The highest sequence stands for a Tally. Any other
+// check covers the packet's live output.
 func (k *Keys) Expiry(at int64, g GroupID, repo string, s Seq) []byte {
 	return k.keepKeyBuf(AppendU64(AppendRepo(AppendU32(k.timeKey(TableExpiry, at), uint32(g)), repo), uint64(s)))
 }

@@ -21,7 +21,7 @@ type Wait struct {
 }
 
 // These numbers tag the optional fields of a lane's extras. They are stored on disk, so they must not change.
-const longestWaitSection, tenantSection, endedWaitSection = 0x40, 0x41, 0x42
+const longestWaitSection, tenantSection, endedWaitSection, chargedTenantSection = 0x40, 0x41, 0x42, 0x43
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -37,10 +37,14 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	if w := x.EndedWait; w.Seq != 0 {
 		b = AppendUvarints(append(b, endedWaitSection, byte(w.Priority)), uint64(w.Seq), uint64(w.AtMs))
 	}
-	if c := x.Charge; c != nil {
-		return AppendUvarints(append(b, 1), uint64(c.AtMs), c.Packets, c.Cost, c.HoldEpoch)
+	c := x.Charge
+	if c == nil {
+		return append(b, 0)
 	}
-	return append(b, 0)
+	if c.Tenant != "" {
+		b = AppendBytes(append(b, chargedTenantSection), c.Tenant)
+	}
+	return AppendUvarints(append(b, 1), uint64(c.AtMs), c.Packets, c.Cost, c.HoldEpoch)
 }
 
 func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
@@ -62,8 +66,12 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 			d.Fail()
 		}
 	}
+	tenant := ""
+	if d.Tag(chargedTenantSection) {
+		tenant = string(d.Bytes())
+	}
 	if d.Byte() != 0 {
-		x.Charge = &Charge{int64(d.Uvarint()), d.Uvarint(), d.Uvarint(), d.Uvarint()}
+		x.Charge = &Charge{int64(d.Uvarint()), d.Uvarint(), d.Uvarint(), d.Uvarint(), tenant}
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/internal/decode"
-	"github.com/waystation/waystation/internal/enum"
 )
 
 // Quota holds limits that apply to all of a group's workers together. Dispatch.RateLimit is another such limit. A
@@ -39,32 +38,6 @@ func (x *Quota) decodeQuota(d *decode.Decoder) {
 	}
 }
 
-// Resource identifies a quantity that one of a group's limits restricts.
-type Resource uint8
-
-// The resources. They are stored: never renumber.
-const (
-	ResourcePackets Resource = 0 // packets granted within the rate's period
-	ResourceCost    Resource = 1 // the cost of the packets granted within the budget's period
-	ResourceSlots   Resource = 2 // open leases
-	ResourceTrials  Resource = 3 // open leases that were granted since the latest hold
-	Resources                = 4
-)
-
-// String returns the name that the API reports when the resource is exhausted.
-func (r Resource) String() string {
-	return enum.Name(r, "resource", []string{ResourcePackets: "rate_limit", ResourceCost: "budget", ResourceSlots: "max_in_flight", ResourceTrials: "held"})
-}
-
-// Amount is a quantity of each resource.
-type Amount [Resources]uint64
-
-// Append appends the encoding to b.
-func (a *Amount) Append(b []byte) []byte { return AppendUvarints(b, a[:]...) }
-
-// Read decodes an Amount written by Append.
-func (a *Amount) Read(d *decode.Decoder) { readUvarints(d, a[:]) }
-
 // Hold stops all deliveries of a group until UntilMs. Deliveries then resume gradually.
 type Hold struct {
 	Epoch   uint64 // increases with each hold; 0 if the group has had no hold since it was last resumed
@@ -90,12 +63,13 @@ func (h *Hold) Trials() uint64 {
 }
 
 // Loan is the part of a group's cluster-wide limits that one partition has borrowed. Its counters only grow, and the lender and the
-// borrower both keep the highest values that they have seen. So a lost, repeated or late message does no harm. Only the counters for trial
-// packets restart, with each hold.
+// borrower both keep the highest values that they have seen. So a lost, repeated or late message does no harm. The counters for trial
+// packets restart with each hold, and all counters restart when the group moves to another home.
 type Loan struct {
 	Lent     Amount // the total lent so far; only the home partition increases it
 	Returned Amount // the total returned so far; only the borrowing partition increases it
 	Hold     Hold
+	Joins    uint32 // MoreLimits.Joins when the counters began
 }
 
 // Share returns the amount of each resource that the partition may use.
@@ -108,6 +82,11 @@ func (l *Loan) Share() (share Amount) {
 
 // Merge combines two copies of a loan. It keeps the newer hold and the higher value of each counter.
 func (l *Loan) Merge(other Loan) {
+	if l.Joins > other.Joins {
+		other = Loan{Hold: other.Hold}
+	} else if other.Joins > l.Joins {
+		*l = Loan{Hold: l.Hold, Joins: other.Joins}
+	}
 	if l.Hold.Resumes == other.Hold.Resumes { // a later hold does not shorten an earlier one
 		l.Hold.UntilMs = max(l.Hold.UntilMs, other.Hold.UntilMs)
 		other.Hold.UntilMs = l.Hold.UntilMs
@@ -125,11 +104,17 @@ func (l *Loan) Merge(other Loan) {
 
 // Append appends the encoding to b. Hold.Resumes and Hold.Answers are encoded as one integer, so that older records stay valid.
 func (l *Loan) Append(b []byte) []byte {
+	if l.Joins != 0 {
+		b = AppendUvarints(b, joinsMark, uint64(l.Joins))
+	}
 	return AppendUvarints(l.Returned.Append(l.Lent.Append(b)), l.Hold.Epoch, uint64(l.Hold.UntilMs), uint64(l.Hold.Resumes)<<32|l.Hold.Answers)
 }
 
 // Read decodes a Loan written by Append.
 func (l *Loan) Read(d *decode.Decoder) {
+	if l.Joins = 0; readMark(d, joinsMark) {
+		l.Joins = uint32(d.Uvarint())
+	}
 	l.Lent.Read(d)
 	l.Returned.Read(d)
 	epoch, untilMs, counts := d.Uvarint(), int64(d.Uvarint()), d.Uvarint()

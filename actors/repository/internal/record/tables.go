@@ -48,11 +48,12 @@ const (
 	TableBorrower         = 0x29
 	TableOutput           = 0x2a
 	TableOutputPage       = 0x2b
-	TableExpiry           = 0x2c // the times of the expiry checks for live outputs and unordered repositories
+	TableExpiry           = 0x2c // the times of the expiry checks for live outputs, tallies and unordered repositories
 	TableDetached         = 0x2d // this table and the next are local to the replica, like the spill
 	TableDetachedRange    = 0x2e
 	TableFinished         = 0x2f // requires LevelFinished
-	TableCount            = 0x30 // above every table
+	TableTally            = 0x30 // requires LevelTenants
+	TableCount            = 0x31 // above every table
 )
 
 // The records of TableMeta.

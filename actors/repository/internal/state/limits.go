@@ -3,6 +3,8 @@ package state
 import (
 	"cmp"
 	"math"
+	"slices"
+	"strconv"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 )
@@ -13,6 +15,7 @@ type Allowance struct {
 	// partition may use. Used can exceed Share after a packet has cost more than expected.
 	Limit, Share, Used record.Amount
 	Loan               record.Loan
+	Pool               record.Pool
 	Held               bool  // true until Loan.Hold.UntilMs; no lease is granted meanwhile
 	FreesAtMs          int64 // log time at which a charge next expires, or the hold ends; 0: never
 	OnePerLease        bool
@@ -32,42 +35,47 @@ func (a *Allowance) Room(r record.Resource) uint64 {
 
 // Lacks returns a limit that prevents the grant of one more packet with the given cost. The ramp-up after a hold is checked first.
 func (a *Allowance) Lacks(cost uint64) (record.Resource, bool) {
-	need := record.Amount{record.ResourcePackets: 1, record.ResourceCost: cost, record.ResourceSlots: 1, record.ResourceTrials: 1}
-	for _, r := range [...]record.Resource{record.ResourceTrials, record.ResourcePackets, record.ResourceCost, record.ResourceSlots} {
-		if a.Room(r) < need[r] {
+	if a.Room(record.ResourceTrials) == 0 {
+		return record.ResourceTrials, true
+	}
+	for r := range record.Resource(record.Resources) {
+		if a.Room(r) < r.Need(cost) {
 			return r, true
 		}
 	}
 	return 0, false
 }
 
+// Applies reports whether any limit or hold restricts the group's grants.
+func (a *Allowance) Applies() bool { return a.Limit != record.Amount{} || a.Held || a.OnePerLease }
+
 // MayBeLimited reports whether a limit or a hold may apply to the group. It must be fast, because every grant calls it.
 func (st *Partition) MayBeLimited(g *Group) bool {
-	return (g.Cfg.RateLimit|g.Cfg.Budget|g.Cfg.MaxInFlight != 0 || g.Account != nil) && st.LevelCostly()
+	return (g.Cfg.HasLimits() || g.Account != nil) && st.LevelCostly()
 }
 
-func (g *Group) RatePeriod() record.Period { return record.Period(g.Cfg.RatePeriodMs) }
-
-func (g *Group) BudgetPeriod() record.Period { return record.Period(g.Cfg.BudgetPeriodMs) }
+// noAccount stands for the account of a group that has none. It is never modified.
+var noAccount record.Account
 
 func (g *Group) Allowance(now int64) Allowance {
-	c, account := &g.Cfg, cmp.Or(g.Account, &record.Account{})
-	hold := account.Loan.Hold
-	a := Allowance{
-		Limit: record.Amount{record.ResourcePackets: c.RateLimit, record.ResourceCost: c.Budget, record.ResourceSlots: c.MaxInFlight, record.ResourceTrials: hold.Trials()},
-		Share: account.Loan.Share(), Loan: account.Loan, Held: now < hold.UntilMs,
-	}
-	// Grant one packet per lease, because further packets would wait in the worker and start long after they were charged.
-	a.OnePerLease = c.Budget|c.MaxInFlight|hold.Trials() != 0 || c.RateLimit != 0 && c.RatePeriodMs > record.Second
-	used, freesAtMs := record.Amount{record.ResourceSlots: account.Leases, record.ResourceTrials: account.Trials}, [record.Resources]int64{record.ResourceTrials: hold.UntilMs}
-	used[record.ResourcePackets], freesAtMs[record.ResourcePackets] = account.Packets.Sum(g.RatePeriod(), now)
-	used[record.ResourceCost], freesAtMs[record.ResourceCost] = account.Cost.Sum(g.BudgetPeriod(), now)
-	for r, at := range freesAtMs {
-		if a.Limit[r] != 0 {
-			a.Used[r] = used[r]
+	account := cmp.Or(g.Account, &noAccount)
+	hold, limits := account.Loan.Hold, g.Cfg.AllLimits()
+	a := Allowance{Pool: g.Cfg.Pool(), Share: account.Loan.Share(), Loan: account.Loan, Held: now < hold.UntilMs, OnePerLease: len(g.Cfg.TenantLimits) > 0}
+	limits[record.ResourceTrials].Most = hold.Trials()
+	for i, limit := range limits {
+		r, used, freesAtMs := record.Resource(i), account.Leases, int64(0)
+		if r == record.ResourceTrials {
+			used, freesAtMs = account.Trials, hold.UntilMs
+		} else if r.HasPeriod() {
+			used, freesAtMs = account.Windows[r].Sum(limit.Period, now)
 		}
-		if at > now && (a.FreesAtMs == 0 || at < a.FreesAtMs) {
-			a.FreesAtMs = at
+		if limit.Most != 0 {
+			a.Limit[r], a.Used[r] = limit.Most, used
+			// Grant one packet per lease, because further packets would wait in the worker and start long after they were charged.
+			a.OnePerLease = a.OnePerLease || r.Kind() != record.ResourcePackets || limit.Period > record.Second
+		}
+		if freesAtMs > now && (a.FreesAtMs == 0 || freesAtMs < a.FreesAtMs) {
+			a.FreesAtMs = freesAtMs
 		}
 	}
 	return a
@@ -79,10 +87,28 @@ const leaseReportMs = record.Minute
 // ReportedUse returns the usage that a partition has reported, without the expired amounts. Reports expire
 // because an idle partition may never send a new report.
 func (g *Group) ReportedUse(b *record.Borrower, now int64) (used record.Amount) {
-	for r, keptMs := range [...]int64{record.ResourcePackets: g.RatePeriod().KeptMs(), record.ResourceCost: g.BudgetPeriod().KeptMs(), record.ResourceSlots: leaseReportMs} {
-		if now < b.UsedMs+keptMs {
+	for i, limit := range g.Cfg.AllLimits() {
+		r, keptMs := record.Resource(i), int64(leaseReportMs)
+		if r.HasPeriod() {
+			keptMs = limit.Period.KeptMs()
+		}
+		if r != record.ResourceTrials && now < b.UsedMs+keptMs {
 			used[r] = b.Used[r]
 		}
 	}
 	return used
 }
+
+// PoolMembers returns the groups that borrow from the same pool as g, including g.
+func (g *Group) PoolMembers() []*Group {
+	if g.Cfg.Shared == nil {
+		return []*Group{g}
+	}
+	return slices.DeleteFunc(slices.Clone(g.Namespace.Groups), func(x *Group) bool { return x.Cfg.Pool() != g.Cfg.Pool() })
+}
+
+// TallyName returns the name of a tenant's tally. It has the namespace's prefix, by which a deleted namespace's expiry checks are found.
+func (g *Group) TallyName(tenant string) string { return g.Namespace.Cfg.ID.Qualify(tenant) }
+
+// FormerTallyName returns the name of the tally for the groups that have left a shared limit.
+func FormerTallyName(limit uint64) string { return strconv.FormatUint(limit, 10) }

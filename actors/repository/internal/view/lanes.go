@@ -30,8 +30,9 @@ type LaneInfo struct {
 	LastError       string
 	ReadyMs         int64 // log time; 0: now, or nothing waits
 	Waiting         bool
-	Matched         bool // one of its packets matched the group's variant
-	MixedPriorities bool // packets of several priorities wait
+	Matched         bool   // one of its packets matched the group's variant
+	Tenant          string // the tenant that its packets named last; pass it to Fairness.TenantOf
+	MixedPriorities bool   // packets of several priorities wait
 }
 
 // HeadInfo describes the attempts at the first unsettled packet of a priority. Seq is 0 if that
@@ -63,7 +64,7 @@ func (m *View) Lane(id record.GroupID, repo []byte) (info LaneInfo, err error) {
 		return info, err
 	}
 	info = LaneInfo{Cursors: l.Cursors, Blocked: l.BlockedSeq, Parking: l.ParkThrough != 0}
-	info.Matched, info.AwaitsWalk = l.MatchesVariant(g), len(g.MarksFor(r.ID)) > 0
+	info.Matched, info.AwaitsWalk, info.Tenant = l.MatchesVariant(g), len(g.MarksFor(r.ID)) > 0, l.Tenant
 	if info.AwaitsWalk && l.IsHalted() {
 		kind, err := m.state.RestartedBy(g, r, l, l.BlockedPriority)
 		if err != nil {

@@ -468,7 +468,7 @@ class CreateGroupResponse(TypedDict):
     rate_limit: NotRequired[int]
     """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
     Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-    fields."""
+    fields, and "50/m,1000/d" also sets more_rate_limits."""
     worker_rate: NotRequired[int]
     """WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
     slows down or fails gets fewer packets."""
@@ -528,6 +528,25 @@ class CreateGroupResponse(TypedDict):
     tenant_weight: NotRequired[dict[str, int]]
     """TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
     removes a tenant from the list. Tenants that are not in the map stay unchanged."""
+    tenant_max_in_flight: NotRequired[dict[str, str]]
+    """TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+    for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+    the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key "*"."""
+    tenant_rate_limit: NotRequired[dict[str, str]]
+    """TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows, as
+    in "100/h,1000/d". The map is used like tenant_max_in_flight."""
+    tenant_budget: NotRequired[dict[str, str]]
+    """TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+    tenant_rate_limit."""
+    more_rate_limits: NotRequired[str]
+    """MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+    sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+    period."""
+    more_budgets: NotRequired[str]
+    """MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits."""
+    limit: NotRequired[str]
+    """Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+    none."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -658,7 +677,7 @@ class UpdateGroupResponse(TypedDict):
     rate_limit: NotRequired[int]
     """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
     Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-    fields."""
+    fields, and "50/m,1000/d" also sets more_rate_limits."""
     worker_rate: NotRequired[int]
     """WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
     slows down or fails gets fewer packets."""
@@ -718,6 +737,25 @@ class UpdateGroupResponse(TypedDict):
     tenant_weight: NotRequired[dict[str, int]]
     """TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
     removes a tenant from the list. Tenants that are not in the map stay unchanged."""
+    tenant_max_in_flight: NotRequired[dict[str, str]]
+    """TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+    for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+    the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key "*"."""
+    tenant_rate_limit: NotRequired[dict[str, str]]
+    """TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows, as
+    in "100/h,1000/d". The map is used like tenant_max_in_flight."""
+    tenant_budget: NotRequired[dict[str, str]]
+    """TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+    tenant_rate_limit."""
+    more_rate_limits: NotRequired[str]
+    """MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+    sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+    period."""
+    more_budgets: NotRequired[str]
+    """MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits."""
+    limit: NotRequired[str]
+    """Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+    none."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -781,7 +819,7 @@ class Group(TypedDict):
     rate_limit: NotRequired[int]
     """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
     Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-    fields."""
+    fields, and "50/m,1000/d" also sets more_rate_limits."""
     worker_rate: NotRequired[int]
     """WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
     slows down or fails gets fewer packets."""
@@ -841,6 +879,25 @@ class Group(TypedDict):
     tenant_weight: NotRequired[dict[str, int]]
     """TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
     removes a tenant from the list. Tenants that are not in the map stay unchanged."""
+    tenant_max_in_flight: NotRequired[dict[str, str]]
+    """TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+    for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+    the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key "*"."""
+    tenant_rate_limit: NotRequired[dict[str, str]]
+    """TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows, as
+    in "100/h,1000/d". The map is used like tenant_max_in_flight."""
+    tenant_budget: NotRequired[dict[str, str]]
+    """TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+    tenant_rate_limit."""
+    more_rate_limits: NotRequired[str]
+    """MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+    sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+    period."""
+    more_budgets: NotRequired[str]
+    """MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits."""
+    limit: NotRequired[str]
+    """Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+    none."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1364,6 +1421,65 @@ class Schedule(TypedDict):
     last_at: NotRequired[datetime]
     """LastAt is the last time for which a packet was published; absent if there is none or it is unknown."""
     next_at: NotRequired[datetime]
+
+
+class CreateSharedLimitResponse(TypedDict):
+    """An object of the API."""
+    name: str
+    version: int
+    """Version starts at 1 and grows with each change of the settings."""
+    rate_limit: NotRequired[str]
+    """RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+    no limit."""
+    budget: NotRequired[str]
+    """Budget limits the total cost of the delivered packets. It is written like rate_limit."""
+    max_in_flight: NotRequired[int]
+    """MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit."""
+    groups: list[str]
+    """Groups are the groups that use the limit, sorted by name."""
+
+
+class UpdateSharedLimitResponse(TypedDict):
+    """An object of the API."""
+    name: str
+    version: int
+    """Version starts at 1 and grows with each change of the settings."""
+    rate_limit: NotRequired[str]
+    """RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+    no limit."""
+    budget: NotRequired[str]
+    """Budget limits the total cost of the delivered packets. It is written like rate_limit."""
+    max_in_flight: NotRequired[int]
+    """MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit."""
+    groups: list[str]
+    """Groups are the groups that use the limit, sorted by name."""
+
+
+class DeleteSharedLimitResponse(TypedDict):
+    """An object of the API."""
+    deleted: str
+    """The name of the shared limit."""
+
+
+class ListSharedLimitsResponse(TypedDict):
+    """An object of the API."""
+    limits: list[SharedLimit]
+
+
+class SharedLimit(TypedDict):
+    """An object of the API."""
+    name: str
+    version: int
+    """Version starts at 1 and grows with each change of the settings."""
+    rate_limit: NotRequired[str]
+    """RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+    no limit."""
+    budget: NotRequired[str]
+    """Budget limits the total cost of the delivered packets. It is written like rate_limit."""
+    max_in_flight: NotRequired[int]
+    """MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit."""
+    groups: list[str]
+    """Groups are the groups that use the limit, sorted by name."""
 
 
 class ListWorkersResponse(TypedDict):
@@ -2193,6 +2309,12 @@ class Admin:
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
+        tenant_max_in_flight: Mapping[str, int | str] | None = None,
+        tenant_rate_limit: Mapping[str, int | str] | None = None,
+        tenant_budget: Mapping[str, int | str] | None = None,
+        more_rate_limits: str | None = None,
+        more_budgets: str | None = None,
+        limit: str | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
@@ -2211,7 +2333,7 @@ class Admin:
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
-            as "50/m" sets both fields.
+            as "50/m" sets both fields, and "50/m,1000/d" also sets more_rate_limits.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -2254,8 +2376,23 @@ class Admin:
         tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
             is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
             unchanged.
+        tenant_max_in_flight: TenantMaxInFlight limits the packets of each tenant that the workers hold
+            together. The key "*" stands for every tenant, and up to 256 other keys are exceptions. The value
+            "0" means no limit, and "" removes the entry. Entries that are not in the map stay unchanged. In
+            JSON, a single value stands for the key "*".
+        tenant_rate_limit: TenantRateLimit limits the packets that are delivered for each tenant. A value
+            has up to four windows, as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+        tenant_budget: TenantBudget limits the total cost of the packets that are delivered for each
+            tenant. It is written like tenant_rate_limit.
+        more_rate_limits: MoreRateLimits has up to three further windows of the rate limit, as in
+            "500/h,1000/d". A request that sets rate_limit without this field removes them. In an answer,
+            rate_limit is the window with the shortest period.
+        more_budgets: MoreBudgets has up to three further windows of the budget. It is used like
+            more_rate_limits.
+        limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
+            string means none.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, self._send(request))
 
     def update_group(
@@ -2293,6 +2430,12 @@ class Admin:
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
+        tenant_max_in_flight: Mapping[str, int | str] | None = None,
+        tenant_rate_limit: Mapping[str, int | str] | None = None,
+        tenant_budget: Mapping[str, int | str] | None = None,
+        more_rate_limits: str | None = None,
+        more_budgets: str | None = None,
+        limit: str | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -2312,7 +2455,7 @@ class Admin:
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
-            as "50/m" sets both fields.
+            as "50/m" sets both fields, and "50/m,1000/d" also sets more_rate_limits.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -2355,8 +2498,23 @@ class Admin:
         tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
             is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
             unchanged.
+        tenant_max_in_flight: TenantMaxInFlight limits the packets of each tenant that the workers hold
+            together. The key "*" stands for every tenant, and up to 256 other keys are exceptions. The value
+            "0" means no limit, and "" removes the entry. Entries that are not in the map stay unchanged. In
+            JSON, a single value stands for the key "*".
+        tenant_rate_limit: TenantRateLimit limits the packets that are delivered for each tenant. A value
+            has up to four windows, as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+        tenant_budget: TenantBudget limits the total cost of the packets that are delivered for each
+            tenant. It is written like tenant_rate_limit.
+        more_rate_limits: MoreRateLimits has up to three further windows of the rate limit, as in
+            "500/h,1000/d". A request that sets rate_limit without this field removes them. In an answer,
+            rate_limit is the window with the shortest period.
+        more_budgets: MoreBudgets has up to three further windows of the budget. It is used like
+            more_rate_limits.
+        limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
+            string means none.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
 
     def pause_group(
@@ -2750,6 +2908,72 @@ class Admin:
         """
         request = Request("GET", "/v1/schedules/{}", (name,), {}, None, "GetScheduleRequest", "Schedule", True, False)
         return cast(Schedule, self._send(request))
+
+    def create_shared_limit(
+        self,
+        name: str,
+        *,
+        rate_limit: int | str | None = None,
+        budget: int | str | None = None,
+        max_in_flight: int | None = None,
+    ) -> CreateSharedLimitResponse:
+        """CreateSharedLimit creates a limit that applies to several groups together. A group uses it if its
+        setting `limit` names it.
+
+        rate_limit: RateLimit limits the delivered packets. It has up to four windows, as in
+            "50/m,1000/d". "" and "0" mean no limit.
+        budget: Budget limits the total cost of the delivered packets. It is written like rate_limit.
+        max_in_flight: MaxInFlight limits the packets that the workers of all its groups hold together; 0
+            means no limit.
+        """
+        request = Request("POST", "/v1/limits", (), {}, {"name": name, "rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight}, "CreateSharedLimitRequest", "CreateSharedLimitResponse", False, False)
+        return cast(CreateSharedLimitResponse, self._send(request))
+
+    def update_shared_limit(
+        self,
+        name: str,
+        *,
+        rate_limit: int | str | None = None,
+        budget: int | str | None = None,
+        max_in_flight: int | None = None,
+    ) -> UpdateSharedLimitResponse:
+        """UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of
+        the limit use them.
+
+        rate_limit: RateLimit limits the delivered packets. It has up to four windows, as in
+            "50/m,1000/d". "" and "0" mean no limit.
+        budget: Budget limits the total cost of the delivered packets. It is written like rate_limit.
+        max_in_flight: MaxInFlight limits the packets that the workers of all its groups hold together; 0
+            means no limit.
+        """
+        request = Request("POST", "/v1/limits/{}", (name,), {}, {"rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight}, "UpdateSharedLimitRequest", "UpdateSharedLimitResponse", False, False)
+        return cast(UpdateSharedLimitResponse, self._send(request))
+
+    def delete_shared_limit(
+        self,
+        name: str,
+    ) -> DeleteSharedLimitResponse:
+        """DeleteSharedLimit deletes a shared limit. It is refused while a group uses the limit.
+        """
+        request = Request("DELETE", "/v1/limits/{}", (name,), {}, None, "DeleteSharedLimitRequest", "DeleteSharedLimitResponse", False, False)
+        return cast(DeleteSharedLimitResponse, self._send(request))
+
+    def list_shared_limits(
+        self,
+    ) -> ListSharedLimitsResponse:
+        """ListSharedLimits returns the shared limits, sorted by name.
+        """
+        request = Request("GET", "/v1/limits", (), {}, None, "ListSharedLimitsRequest", "ListSharedLimitsResponse", True, False)
+        return cast(ListSharedLimitsResponse, self._send(request))
+
+    def get_shared_limit(
+        self,
+        name: str,
+    ) -> SharedLimit:
+        """GetSharedLimit returns one shared limit.
+        """
+        request = Request("GET", "/v1/limits/{}", (name,), {}, None, "GetSharedLimitRequest", "SharedLimit", True, False)
+        return cast(SharedLimit, self._send(request))
 
     def list_workers(
         self,
@@ -3286,6 +3510,12 @@ class AsyncAdmin:
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
+        tenant_max_in_flight: Mapping[str, int | str] | None = None,
+        tenant_rate_limit: Mapping[str, int | str] | None = None,
+        tenant_budget: Mapping[str, int | str] | None = None,
+        more_rate_limits: str | None = None,
+        more_budgets: str | None = None,
+        limit: str | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
@@ -3304,7 +3534,7 @@ class AsyncAdmin:
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
-            as "50/m" sets both fields.
+            as "50/m" sets both fields, and "50/m,1000/d" also sets more_rate_limits.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -3347,8 +3577,23 @@ class AsyncAdmin:
         tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
             is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
             unchanged.
+        tenant_max_in_flight: TenantMaxInFlight limits the packets of each tenant that the workers hold
+            together. The key "*" stands for every tenant, and up to 256 other keys are exceptions. The value
+            "0" means no limit, and "" removes the entry. Entries that are not in the map stay unchanged. In
+            JSON, a single value stands for the key "*".
+        tenant_rate_limit: TenantRateLimit limits the packets that are delivered for each tenant. A value
+            has up to four windows, as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+        tenant_budget: TenantBudget limits the total cost of the packets that are delivered for each
+            tenant. It is written like tenant_rate_limit.
+        more_rate_limits: MoreRateLimits has up to three further windows of the rate limit, as in
+            "500/h,1000/d". A request that sets rate_limit without this field removes them. In an answer,
+            rate_limit is the window with the shortest period.
+        more_budgets: MoreBudgets has up to three further windows of the budget. It is used like
+            more_rate_limits.
+        limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
+            string means none.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, await self._send(request))
 
     async def update_group(
@@ -3386,6 +3631,12 @@ class AsyncAdmin:
         max_in_flight: int | None = None,
         fair_by: str | None = None,
         tenant_weight: Mapping[str, int] | None = None,
+        tenant_max_in_flight: Mapping[str, int | str] | None = None,
+        tenant_rate_limit: Mapping[str, int | str] | None = None,
+        tenant_budget: Mapping[str, int | str] | None = None,
+        more_rate_limits: str | None = None,
+        more_budgets: str | None = None,
+        limit: str | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
@@ -3405,7 +3656,7 @@ class AsyncAdmin:
         strategy: Strategy chooses which waiting worker gets a repository's packets.
         rate_limit: RateLimit limits the packets delivered to the whole group within any rate_period; 0
             means no limit. Setting it without rate_period makes the period one second. In JSON, a text such
-            as "50/m" sets both fields.
+            as "50/m" sets both fields, and "50/m,1000/d" also sets more_rate_limits.
         worker_rate: WorkerRate limits the packets per second of each worker; 0 means no limit. With a
             limit, a worker that slows down or fails gets fewer packets.
         worker_rate_min: WorkerRateMin is the lowest rate that such a worker is reduced to: at most
@@ -3448,8 +3699,23 @@ class AsyncAdmin:
         tenant_weight: TenantWeight gives up to 256 tenants a larger share than the others, whose weight
             is 1. A weight of 0 removes a tenant from the list. Tenants that are not in the map stay
             unchanged.
+        tenant_max_in_flight: TenantMaxInFlight limits the packets of each tenant that the workers hold
+            together. The key "*" stands for every tenant, and up to 256 other keys are exceptions. The value
+            "0" means no limit, and "" removes the entry. Entries that are not in the map stay unchanged. In
+            JSON, a single value stands for the key "*".
+        tenant_rate_limit: TenantRateLimit limits the packets that are delivered for each tenant. A value
+            has up to four windows, as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+        tenant_budget: TenantBudget limits the total cost of the packets that are delivered for each
+            tenant. It is written like tenant_rate_limit.
+        more_rate_limits: MoreRateLimits has up to three further windows of the rate limit, as in
+            "500/h,1000/d". A request that sets rate_limit without this field removes them. In an answer,
+            rate_limit is the window with the shortest period.
+        more_budgets: MoreBudgets has up to three further windows of the budget. It is used like
+            more_rate_limits.
+        limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
+            string means none.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))
 
     async def pause_group(
@@ -3844,6 +4110,72 @@ class AsyncAdmin:
         request = Request("GET", "/v1/schedules/{}", (name,), {}, None, "GetScheduleRequest", "Schedule", True, False)
         return cast(Schedule, await self._send(request))
 
+    async def create_shared_limit(
+        self,
+        name: str,
+        *,
+        rate_limit: int | str | None = None,
+        budget: int | str | None = None,
+        max_in_flight: int | None = None,
+    ) -> CreateSharedLimitResponse:
+        """CreateSharedLimit creates a limit that applies to several groups together. A group uses it if its
+        setting `limit` names it.
+
+        rate_limit: RateLimit limits the delivered packets. It has up to four windows, as in
+            "50/m,1000/d". "" and "0" mean no limit.
+        budget: Budget limits the total cost of the delivered packets. It is written like rate_limit.
+        max_in_flight: MaxInFlight limits the packets that the workers of all its groups hold together; 0
+            means no limit.
+        """
+        request = Request("POST", "/v1/limits", (), {}, {"name": name, "rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight}, "CreateSharedLimitRequest", "CreateSharedLimitResponse", False, False)
+        return cast(CreateSharedLimitResponse, await self._send(request))
+
+    async def update_shared_limit(
+        self,
+        name: str,
+        *,
+        rate_limit: int | str | None = None,
+        budget: int | str | None = None,
+        max_in_flight: int | None = None,
+    ) -> UpdateSharedLimitResponse:
+        """UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of
+        the limit use them.
+
+        rate_limit: RateLimit limits the delivered packets. It has up to four windows, as in
+            "50/m,1000/d". "" and "0" mean no limit.
+        budget: Budget limits the total cost of the delivered packets. It is written like rate_limit.
+        max_in_flight: MaxInFlight limits the packets that the workers of all its groups hold together; 0
+            means no limit.
+        """
+        request = Request("POST", "/v1/limits/{}", (name,), {}, {"rate_limit": rate_limit, "budget": budget, "max_in_flight": max_in_flight}, "UpdateSharedLimitRequest", "UpdateSharedLimitResponse", False, False)
+        return cast(UpdateSharedLimitResponse, await self._send(request))
+
+    async def delete_shared_limit(
+        self,
+        name: str,
+    ) -> DeleteSharedLimitResponse:
+        """DeleteSharedLimit deletes a shared limit. It is refused while a group uses the limit.
+        """
+        request = Request("DELETE", "/v1/limits/{}", (name,), {}, None, "DeleteSharedLimitRequest", "DeleteSharedLimitResponse", False, False)
+        return cast(DeleteSharedLimitResponse, await self._send(request))
+
+    async def list_shared_limits(
+        self,
+    ) -> ListSharedLimitsResponse:
+        """ListSharedLimits returns the shared limits, sorted by name.
+        """
+        request = Request("GET", "/v1/limits", (), {}, None, "ListSharedLimitsRequest", "ListSharedLimitsResponse", True, False)
+        return cast(ListSharedLimitsResponse, await self._send(request))
+
+    async def get_shared_limit(
+        self,
+        name: str,
+    ) -> SharedLimit:
+        """GetSharedLimit returns one shared limit.
+        """
+        request = Request("GET", "/v1/limits/{}", (name,), {}, None, "GetSharedLimitRequest", "SharedLimit", True, False)
+        return cast(SharedLimit, await self._send(request))
+
     async def list_workers(
         self,
         *,
@@ -4118,14 +4450,14 @@ _SHAPES: Shapes = {
     "RedriveDeadLettersResponse": {"redriven": "int64"},
     "DeadLetterRefInput": {"sequence": "int64"},
     "DiscardDeadLettersResponse": {"discarded": "int64"},
-    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GroupCounts": {"waiting": "int64", "in_flight": "int64", "delayed": "int64", "dead": "int64", "oldest_accepted_at": "time", "held_until": "time", "debounced": "int64", "backing_off": "int64"},
     "GroupFlow": {"catch_up": "duration", "rates": "GroupRates", "rate_used": "int64", "budget_used": "int64", "variants": "VariantFlow"},
     "VariantFlow": {"rates": "VariantFlowGroupRates"},
-    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
+    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
     "Resumed": {"held_until": "time"},
     "ListGroupsResponse": {"groups": "Group"},
-    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GetGroupHistoryResponse": {"group": "Group", "minutes": "GroupMinute", "forecast": "ForecastMinute"},
     "GroupMinute": {"at": "time"},
     "ForecastMinute": {"at": "time"},
@@ -4157,6 +4489,7 @@ _SHAPES: Shapes = {
     "UpdateScheduleResponse": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
     "ListSchedulesResponse": {"schedules": "Schedule"},
     "Schedule": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
+    "ListSharedLimitsResponse": {"limits": "SharedLimit"},
     "ListWorkersResponse": {"workers": "Worker"},
     "Worker": {"metadata": "{}", "since": "time", "last_heard": "time", "done": "int64", "failed": "int64"},
     "ListSlowPacketsResponse": {"packets": "SlowPacket"},
@@ -4186,8 +4519,8 @@ _SHAPES: Shapes = {
     "CountDeadLettersRequest": {"since": "time", "until": "time"},
     "RedriveDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
     "DiscardDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
-    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}"},
-    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}"},
+    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}"},
+    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}"},
     "GetPositionRequest": {"sequence": "int64"},
     "RetryNowRequest": {"sequence": "int64"},
     "CreateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},

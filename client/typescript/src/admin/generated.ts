@@ -541,7 +541,7 @@ export interface CreateGroupResponse {
   /**
    * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
    * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-   * fields.
+   * fields, and "50/m,1000/d" also sets more_rate_limits.
    */
   rateLimit?: number;
   /**
@@ -633,6 +633,36 @@ export interface CreateGroupResponse {
    * removes a tenant from the list. Tenants that are not in the map stay unchanged.
    */
   tenantWeight?: Record<string, number>;
+  /**
+   * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+   * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+   * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+   * "*".
+   */
+  tenantMaxInFlight?: Record<string, string>;
+  /**
+   * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+   * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+   */
+  tenantRateLimit?: Record<string, string>;
+  /**
+   * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+   * tenant_rate_limit.
+   */
+  tenantBudget?: Record<string, string>;
+  /**
+   * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+   * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+   * period.
+   */
+  moreRateLimits?: string;
+  /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+  moreBudgets?: string;
+  /**
+   * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+   * none.
+   */
+  limit?: string;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -802,7 +832,7 @@ export interface UpdateGroupResponse {
   /**
    * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
    * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-   * fields.
+   * fields, and "50/m,1000/d" also sets more_rate_limits.
    */
   rateLimit?: number;
   /**
@@ -894,6 +924,36 @@ export interface UpdateGroupResponse {
    * removes a tenant from the list. Tenants that are not in the map stay unchanged.
    */
   tenantWeight?: Record<string, number>;
+  /**
+   * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+   * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+   * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+   * "*".
+   */
+  tenantMaxInFlight?: Record<string, string>;
+  /**
+   * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+   * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+   */
+  tenantRateLimit?: Record<string, string>;
+  /**
+   * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+   * tenant_rate_limit.
+   */
+  tenantBudget?: Record<string, string>;
+  /**
+   * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+   * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+   * period.
+   */
+  moreRateLimits?: string;
+  /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+  moreBudgets?: string;
+  /**
+   * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+   * none.
+   */
+  limit?: string;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -964,7 +1024,7 @@ export interface Group {
   /**
    * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
    * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-   * fields.
+   * fields, and "50/m,1000/d" also sets more_rate_limits.
    */
   rateLimit?: number;
   /**
@@ -1056,6 +1116,36 @@ export interface Group {
    * removes a tenant from the list. Tenants that are not in the map stay unchanged.
    */
   tenantWeight?: Record<string, number>;
+  /**
+   * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+   * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+   * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+   * "*".
+   */
+  tenantMaxInFlight?: Record<string, string>;
+  /**
+   * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+   * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+   */
+  tenantRateLimit?: Record<string, string>;
+  /**
+   * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+   * tenant_rate_limit.
+   */
+  tenantBudget?: Record<string, string>;
+  /**
+   * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+   * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+   * period.
+   */
+  moreRateLimits?: string;
+  /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+  moreBudgets?: string;
+  /**
+   * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+   * none.
+   */
+  limit?: string;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1639,6 +1729,66 @@ export interface Schedule {
   /** LastAt is the last time for which a packet was published; absent if there is none or it is unknown. */
   lastAt?: Date;
   nextAt?: Date;
+}
+
+export interface CreateSharedLimitResponse {
+  name: string;
+  /** Version starts at 1 and grows with each change of the settings. */
+  version: number;
+  /**
+   * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+   * no limit.
+   */
+  rateLimit?: string;
+  /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+  budget?: string;
+  /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+  maxInFlight?: number;
+  /** Groups are the groups that use the limit, sorted by name. */
+  groups: string[];
+}
+
+export interface UpdateSharedLimitResponse {
+  name: string;
+  /** Version starts at 1 and grows with each change of the settings. */
+  version: number;
+  /**
+   * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+   * no limit.
+   */
+  rateLimit?: string;
+  /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+  budget?: string;
+  /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+  maxInFlight?: number;
+  /** Groups are the groups that use the limit, sorted by name. */
+  groups: string[];
+}
+
+export interface DeleteSharedLimitResponse {
+  /** The name of the shared limit. */
+  deleted: string;
+}
+
+export interface ListSharedLimitsResponse {
+  limits: SharedLimit[];
+}
+
+export interface SharedLimit {
+  name: string;
+  /** Version starts at 1 and grows with each change of the settings. */
+  version: number;
+  /**
+   * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+   * no limit.
+   */
+  rateLimit?: string;
+  /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+  budget?: string;
+  /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+  maxInFlight?: number;
+  /** Groups are the groups that use the limit, sorted by name. */
+  groups: string[];
 }
 
 export interface ListWorkersResponse {
@@ -2436,7 +2586,7 @@ export interface CreateGroupRequest {
   /**
    * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
    * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-   * fields.
+   * fields, and "50/m,1000/d" also sets more_rate_limits.
    */
   rateLimit?: number | string | undefined;
   /**
@@ -2523,6 +2673,36 @@ export interface CreateGroupRequest {
    * removes a tenant from the list. Tenants that are not in the map stay unchanged.
    */
   tenantWeight?: Record<string, number> | undefined;
+  /**
+   * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+   * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+   * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+   * "*".
+   */
+  tenantMaxInFlight?: Record<string, number | string> | undefined;
+  /**
+   * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+   * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+   */
+  tenantRateLimit?: Record<string, number | string> | undefined;
+  /**
+   * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+   * tenant_rate_limit.
+   */
+  tenantBudget?: Record<string, number | string> | undefined;
+  /**
+   * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+   * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+   * period.
+   */
+  moreRateLimits?: string | undefined;
+  /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+  moreBudgets?: string | undefined;
+  /**
+   * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+   * none.
+   */
+  limit?: string | undefined;
 }
 
 export interface UpdateGroupRequest {
@@ -2558,7 +2738,7 @@ export interface UpdateGroupRequest {
   /**
    * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
    * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-   * fields.
+   * fields, and "50/m,1000/d" also sets more_rate_limits.
    */
   rateLimit?: number | string | undefined;
   /**
@@ -2645,6 +2825,36 @@ export interface UpdateGroupRequest {
    * removes a tenant from the list. Tenants that are not in the map stay unchanged.
    */
   tenantWeight?: Record<string, number> | undefined;
+  /**
+   * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+   * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+   * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+   * "*".
+   */
+  tenantMaxInFlight?: Record<string, number | string> | undefined;
+  /**
+   * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+   * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+   */
+  tenantRateLimit?: Record<string, number | string> | undefined;
+  /**
+   * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+   * tenant_rate_limit.
+   */
+  tenantBudget?: Record<string, number | string> | undefined;
+  /**
+   * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+   * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+   * period.
+   */
+  moreRateLimits?: string | undefined;
+  /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+  moreBudgets?: string | undefined;
+  /**
+   * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+   * none.
+   */
+  limit?: string | undefined;
 }
 
 export interface ListGroupsRequest {
@@ -2816,6 +3026,31 @@ export interface ListSchedulesRequest {
   limit?: number | undefined;
 }
 
+export interface CreateSharedLimitRequest {
+  name: string;
+  /**
+   * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+   * no limit.
+   */
+  rateLimit?: number | string | undefined;
+  /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+  budget?: number | string | undefined;
+  /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+  maxInFlight?: number | undefined;
+}
+
+export interface UpdateSharedLimitRequest {
+  /**
+   * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+   * no limit.
+   */
+  rateLimit?: number | string | undefined;
+  /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+  budget?: number | string | undefined;
+  /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+  maxInFlight?: number | undefined;
+}
+
 export interface ListWorkersRequest {
   /** Limit is the page size: at most 1,000; 0 means 100. */
   limit?: number | undefined;
@@ -2972,17 +3207,17 @@ const shapes: Shapes = {
   RedriveDeadLettersResponse: [["redriven", "redriven", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
   DeadLetterRefInput: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   DiscardDeadLettersResponse: [["discarded", "discarded", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
-  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GroupCounts: [["waiting", "waiting", "int64"], ["inFlight", "in_flight", "int64"], ["delayed", "delayed", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["workers", "workers", ""], ["openBreakers", "open_breakers", ""], ["counting", "counting", ""], ["limitedBy", "limited_by", ""], ["heldUntil", "held_until", "time"], ["debounced", "debounced", "int64"], ["backingOff", "backing_off", "int64"]],
   GroupFlow: [["state", "state", ""], ["catchUpMs", "catch_up", "duration"], ["rates", "rates", "GroupRates"], ["rateUsed", "rate_used", "int64"], ["budgetUsed", "budget_used", "int64"], ["variants", "variants", "VariantFlow"], ["forecast", "forecast", ""]],
   GroupRates: [["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["growth", "growth", ""], ["packetSeconds", "packet_seconds", ""]],
   VariantFlow: [["name", "name", ""], ["workers", "workers", ""], ["rates", "rates", "VariantFlowGroupRates"]],
   VariantFlowGroupRates: [["done", "done", ""], ["failed", "failed", ""], ["packetSeconds", "packet_seconds", ""]],
-  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
+  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
   Resumed: [["pauseEnded", "pause_ended", ""], ["holdEnded", "hold_ended", ""], ["heldUntil", "held_until", "time"]],
   DeleteGroupResponse: [["deleted", "deleted", ""]],
   ListGroupsResponse: [["groups", "groups", "Group"], ["total", "total", ""], ["unanswered", "unanswered", ""]],
-  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GetGroupHistoryResponse: [["group", "group", "Group"], ["minutes", "minutes", "GroupMinute"], ["forecast", "forecast", "ForecastMinute"], ["unanswered", "unanswered", ""]],
   GroupMinute: [["at", "at", "time"], ["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["unsettled", "unsettled", ""], ["demand", "demand", ""]],
   ForecastMinute: [["at", "at", "time"], ["demand", "demand", ""]],
@@ -3017,6 +3252,11 @@ const shapes: Shapes = {
   DeleteScheduleResponse: [["deleted", "deleted", ""]],
   ListSchedulesResponse: [["schedules", "schedules", "Schedule"], ["cursor", "cursor", ""]],
   Schedule: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
+  CreateSharedLimitResponse: [["name", "name", ""], ["version", "version", ""], ["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""], ["groups", "groups", ""]],
+  UpdateSharedLimitResponse: [["name", "name", ""], ["version", "version", ""], ["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""], ["groups", "groups", ""]],
+  DeleteSharedLimitResponse: [["deleted", "deleted", ""]],
+  ListSharedLimitsResponse: [["limits", "limits", "SharedLimit"]],
+  SharedLimit: [["name", "name", ""], ["version", "version", ""], ["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""], ["groups", "groups", ""]],
   ListWorkersResponse: [["workers", "workers", "Worker"], ["cursor", "cursor", ""], ["unanswered", "unanswered", ""]],
   Worker: [["group", "group", ""], ["name", "name", ""], ["version", "version", ""], ["weight", "weight", ""], ["variant", "variant", ""], ["metadata", "metadata", "{}"], ["node", "node", ""], ["since", "since", "time"], ["lastHeard", "last_heard", "time"], ["healthy", "healthy", ""], ["held", "held", ""], ["done", "done", "int64"], ["failed", "failed", "int64"], ["rate", "rate", ""], ["id", "id", ""], ["state", "state", ""]],
   ListSlowPacketsResponse: [["packets", "packets", "SlowPacket"], ["unanswered", "unanswered", ""]],
@@ -3060,8 +3300,8 @@ const shapes: Shapes = {
   CountDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["since", "since", "time"], ["until", "until", "time"], ["cursor", "cursor", ""]],
   RedriveDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["rate", "rate", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"]],
   DiscardDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"], ["rate", "rate", ""]],
-  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"]],
-  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"]],
+  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""]],
+  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""]],
   ListGroupsRequest: [["counts", "counts", ""], ["by", "by", ""], ["contains", "contains", ""], ["limit", "limit", ""], ["offset", "offset", ""]],
   GetPositionRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   PurgeGroupRequest: [["mark", "mark", ""]],
@@ -3078,6 +3318,8 @@ const shapes: Shapes = {
   CreateScheduleRequest: [["name", "name", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "CodePacketInput"]],
   UpdateScheduleRequest: [["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "CodePacketInput"]],
   ListSchedulesRequest: [["cursor", "cursor", ""], ["limit", "limit", ""]],
+  CreateSharedLimitRequest: [["name", "name", ""], ["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""]],
+  UpdateSharedLimitRequest: [["rateLimit", "rate_limit", ""], ["budget", "budget", ""], ["maxInFlight", "max_in_flight", ""]],
   ListWorkersRequest: [["limit", "limit", ""], ["cursor", "cursor", ""]],
   ListGroupWorkersRequest: [["limit", "limit", ""], ["cursor", "cursor", ""]],
   ListSlowPacketsRequest: [["group", "group", ""], ["all", "all", ""], ["limit", "limit", ""]],
@@ -3409,6 +3651,42 @@ export class Admin {
   getSchedule(name: string, options?: AdminOptions): Promise<Schedule> {
     const route = { method: "GET", path: "/v1/schedules/{name}", fixed: "", query: [], request: "GetScheduleRequest", answer: "Schedule", idempotent: true, lasts: false };
     return invoke(this.#send, shapes, route, [name], {}, options) as Promise<Schedule>;
+  }
+
+  /**
+   * CreateSharedLimit creates a limit that applies to several groups together. A group uses it if its
+   * setting `limit` names it.
+   */
+  createSharedLimit(request: CreateSharedLimitRequest, options?: AdminOptions): Promise<CreateSharedLimitResponse> {
+    const route = { method: "POST", path: "/v1/limits", fixed: "", query: [], request: "CreateSharedLimitRequest", answer: "CreateSharedLimitResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<CreateSharedLimitResponse>;
+  }
+
+  /**
+   * UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of
+   * the limit use them.
+   */
+  updateSharedLimit(name: string, request: UpdateSharedLimitRequest = {}, options?: AdminOptions): Promise<UpdateSharedLimitResponse> {
+    const route = { method: "POST", path: "/v1/limits/{name}", fixed: "", query: [], request: "UpdateSharedLimitRequest", answer: "UpdateSharedLimitResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [name], request, options) as Promise<UpdateSharedLimitResponse>;
+  }
+
+  /** DeleteSharedLimit deletes a shared limit. It is refused while a group uses the limit. */
+  deleteSharedLimit(name: string, options?: AdminOptions): Promise<DeleteSharedLimitResponse> {
+    const route = { method: "DELETE", path: "/v1/limits/{name}", fixed: "", query: [], request: "DeleteSharedLimitRequest", answer: "DeleteSharedLimitResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [name], {}, options) as Promise<DeleteSharedLimitResponse>;
+  }
+
+  /** ListSharedLimits returns the shared limits, sorted by name. */
+  listSharedLimits(options?: AdminOptions): Promise<ListSharedLimitsResponse> {
+    const route = { method: "GET", path: "/v1/limits", fixed: "", query: [], request: "ListSharedLimitsRequest", answer: "ListSharedLimitsResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [], {}, options) as Promise<ListSharedLimitsResponse>;
+  }
+
+  /** GetSharedLimit returns one shared limit. */
+  getSharedLimit(name: string, options?: AdminOptions): Promise<SharedLimit> {
+    const route = { method: "GET", path: "/v1/limits/{name}", fixed: "", query: [], request: "GetSharedLimitRequest", answer: "SharedLimit", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [name], {}, options) as Promise<SharedLimit>;
   }
 
   /** ListWorkers returns the workers of one group or of all groups, from all nodes. */

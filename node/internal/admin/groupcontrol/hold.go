@@ -35,5 +35,5 @@ func (s *leaderService) hold(m *repository.View, p repository.PartitionID, id re
 	if a.Held {
 		return true, a.Loan.Hold.UntilMs
 	}
-	return a.Loan.Hold.Trials() > 0 && p == repository.HomeOf(id, len(s.partitions)), 0
+	return a.Loan.Hold.Trials() > 0 && p == a.Pool.Home(len(s.partitions)), 0
 }

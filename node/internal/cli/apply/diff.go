@@ -52,8 +52,10 @@ func copySetting(update, want proto.Message, name string) {
 	} else {
 		to.Set(f, to.NewField(f))
 	}
-	if period := apijson.PeriodOf(f); period != nil && from.Has(period) {
-		to.Set(period, from.Get(period))
+	for _, part := range []protoreflect.FieldDescriptor{apijson.PeriodOf(f), apijson.MoreOf(f)} {
+		if part != nil && from.Has(part) {
+			to.Set(part, from.Get(part))
+		}
 	}
 }
 
@@ -79,6 +81,12 @@ func groupUpdate(have, want, given *waystationv1.GroupSettings, changes []FieldC
 			update.KindResultTtl = replaceEntries(have.GetKindResultTtl(), want.GetKindResultTtl(), durationpb.New(0))
 		case c.Field == "tenant_weight":
 			update.TenantWeight = replaceEntries(have.GetTenantWeight(), want.GetTenantWeight(), 0)
+		case c.Field == "tenant_max_in_flight":
+			update.TenantMaxInFlight = replaceEntries(have.GetTenantMaxInFlight(), want.GetTenantMaxInFlight(), "")
+		case c.Field == "tenant_rate_limit":
+			update.TenantRateLimit = replaceEntries(have.GetTenantRateLimit(), want.GetTenantRateLimit(), "")
+		case c.Field == "tenant_budget":
+			update.TenantBudget = replaceEntries(have.GetTenantBudget(), want.GetTenantBudget(), "")
 		case strings.HasPrefix(c.Field, "worker_rate"): // the default minimum depends on the rate
 			update.WorkerRate, update.WorkerRateMin = new(given.GetWorkerRate()), new(given.GetWorkerRateMin())
 		default:

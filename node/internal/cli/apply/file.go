@@ -1,5 +1,5 @@
-// Package apply makes a cluster's namespaces, groups, schedules and preferred zones match a YAML file. It
-// uses only the public API.
+// Package apply makes a cluster's namespaces, shared limits, groups, schedules and preferred zones match a YAML file.
+// It uses only the public API.
 //
 // [Parse] reads the file. [NewPlan] compares the file with the cluster, and asks the cluster to validate every setting.
 // [Plan.Apply] makes the changes. Only the last step changes anything. Nothing is ever deleted.
@@ -39,9 +39,10 @@ type place struct {
 
 type wantedNamespace struct {
 	place
-	settings  *waystationv1.NamespaceSettings
-	groups    []*wantedGroup
-	schedules []*wantedSchedule
+	settings     *waystationv1.NamespaceSettings
+	sharedLimits []*wantedLimit
+	groups       []*wantedGroup
+	schedules    []*wantedSchedule
 }
 
 type wantedGroup struct {
@@ -95,7 +96,7 @@ func (r *reader) document(root *yaml.Node, f *File) {
 		case key == preferredZonesKey || key == "zones":
 			r.fail(p.key, "%s: write `cluster:`, and below it `  %s: [a, b]`", key, preferredZonesKey)
 		case strings.HasPrefix(key, "x-"): // holds anchors
-		case key == "groups" || key == "schedules":
+		case key == "groups" || key == "schedules" || key == sharedLimitsKey:
 			r.fail(p.key, "%s belong to a namespace: %s", key, example)
 		default:
 			r.failUnknownKey(p.key, "the file", []string{"namespaces", kindCluster})
@@ -132,12 +133,16 @@ func (r *reader) namespace(at pair) *wantedNamespace {
 			for _, g := range r.pairs(p.value, "groups") {
 				ns.groups = append(ns.groups, r.group(g))
 			}
+		case sharedLimitsKey:
+			for _, x := range r.pairs(p.value, sharedLimitsKey) {
+				ns.sharedLimits = append(ns.sharedLimits, r.sharedLimit(x))
+			}
 		case "schedules":
 			for _, s := range r.pairs(p.value, "schedules") {
 				ns.schedules = append(ns.schedules, r.schedule(s))
 			}
 		default:
-			r.setting(ns.settings, p, "a namespace", "groups", "schedules")
+			r.setting(ns.settings, p, "a namespace", "groups", "schedules", sharedLimitsKey)
 		}
 	}
 	return ns

@@ -17,7 +17,7 @@ import (
 	"github.com/waystation/waystation/node/internal/command"
 )
 
-// Object identifies the cluster, a namespace, a group or a schedule.
+// Object identifies the cluster, a namespace, a shared limit, a group or a schedule.
 type Object struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace"`
@@ -60,7 +60,7 @@ type Plan struct {
 	Changes []Change
 	// Unchanged counts the objects that already match the file.
 	Unchanged int
-	// NotInFile lists the other groups and schedules of the file's namespaces.
+	// NotInFile lists the other shared limits, groups and schedules of the file's namespaces.
 	NotInFile []Object
 	// Warnings tell the user if the changes would remove stored packets, or if a preferred zone has no nodes.
 	Warnings []string
@@ -152,6 +152,9 @@ func (p *planner) compareNamespace(ctx context.Context, ns *wantedNamespace, hav
 		}
 	}
 	if err := p.compareLimits(ctx, ns, have); err != nil {
+		return err
+	}
+	if err := p.compareSharedLimits(ctx, ns, have != nil); err != nil {
 		return err
 	}
 	for _, g := range ns.groups {

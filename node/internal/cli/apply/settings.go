@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -41,6 +41,8 @@ func (r *reader) setting(m proto.Message, p pair, what string, otherKeys ...stri
 			otherKeys = append(otherKeys, limitsKey)
 		}
 		r.failUnknownKey(p.key, what, otherKeys)
+	case s.DefaultKey() != "" && p.value.Kind == yaml.ScalarNode && !isNull(p.value):
+		into.Mutable(s.Field).Map().Set(protoreflect.ValueOfString(s.DefaultKey()).MapKey(), r.value(s, p))
 	case s.Field.IsMap():
 		for _, x := range r.pairs(p.value, p.key.Value) {
 			into.Mutable(s.Field).Map().Set(protoreflect.ValueOfString(x.key.Value).MapKey(), r.value(s, x))
@@ -55,7 +57,7 @@ func (r *reader) setting(m proto.Message, p pair, what string, otherKeys ...stri
 				r.failValue(p, strings.TrimPrefix(err.Error(), "want "))
 			}
 		}
-	case s.IsPeriod(m) && into.Has(s.Field):
+	case s.IsPartOfRate(m) && into.Has(s.Field):
 		r.fail(p.key, "%s is already part of a limit such as 50/m: keep one of the two", p.key.Value)
 	default:
 		into.Set(s.Field, r.value(s, p))
@@ -109,9 +111,9 @@ func settingText(m proto.Message, s setting.Setting) string {
 			items = append(items, quote(v.List().Get(i).String()))
 		}
 		return listText("[", items, "]")
-	case s.IsRate() && v.Uint() > 0 && s.Period(m) != time.Second:
+	case s.IsRate() && v.Uint() > 0 && !strings.HasSuffix(s.Rate(m), "/s"):
 		return s.Rate(m)
-	case s.IsPeriod(m): // a period is printed as part of its rate
+	case s.IsPartOfRate(m): // it is printed with its rate
 		return ""
 	case s.Type == setting.Text:
 		return optionalText(v.String())

@@ -41,9 +41,11 @@ type BorrowRequest struct {
 	Lacks  uint32   `protobuf:"varint,12,opt,name=lacks,proto3" json:"lacks,omitempty"`
 	Last   bool     `protobuf:"varint,13,opt,name=last,proto3" json:"last,omitempty"`
 	// Priority is the priority's rank plus 1. Older nodes send 0, which means normal priority.
-	Priority      uint32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
-	More          bool   `protobuf:"varint,15,opt,name=more,proto3" json:"more,omitempty"`
-	Overdrawn     bool   `protobuf:"varint,16,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
+	Priority  uint32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
+	More      bool   `protobuf:"varint,15,opt,name=more,proto3" json:"more,omitempty"`
+	Overdrawn bool   `protobuf:"varint,16,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
+	// SharedLimit is the id of the limit that the group shares with others, or 0.
+	SharedLimit   uint64 `protobuf:"varint,17,opt,name=shared_limit,json=sharedLimit,proto3" json:"shared_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -188,6 +190,13 @@ func (x *BorrowRequest) GetOverdrawn() bool {
 		return x.Overdrawn
 	}
 	return false
+}
+
+func (x *BorrowRequest) GetSharedLimit() uint64 {
+	if x != nil {
+		return x.SharedLimit
+	}
+	return 0
 }
 
 // BorrowResponse is the wire form of lease.ShareAnswer.
@@ -380,11 +389,239 @@ func (*NotifyBorrowerResponse) Descriptor() ([]byte, []int) {
 	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{3}
 }
 
+type TenantUseRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The callee answers for those of these partitions that it leads.
+	Partitions    []uint32 `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	Tenants       [][]byte `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantUseRequest) Reset() {
+	*x = TenantUseRequest{}
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantUseRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantUseRequest) ProtoMessage() {}
+
+func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
+func (*TenantUseRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TenantUseRequest) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *TenantUseRequest) GetPartitions() []uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *TenantUseRequest) GetTenants() [][]byte {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+type TenantUseResponse struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Partitions []uint32               `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`
+	// Tenants has one element for each tenant of the request.
+	Tenants       []*TenantUse `protobuf:"bytes,2,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantUseResponse) Reset() {
+	*x = TenantUseResponse{}
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantUseResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantUseResponse) ProtoMessage() {}
+
+func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantUseResponse.ProtoReflect.Descriptor instead.
+func (*TenantUseResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TenantUseResponse) GetPartitions() []uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *TenantUseResponse) GetTenants() []*TenantUse {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+// TenantUse is the wire form of repository.Use, together with the tenant's claims.
+type TenantUse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Used          []uint64               `protobuf:"varint,1,rep,packed,name=used,proto3" json:"used,omitempty"`
+	FreesInMs     []uint64               `protobuf:"varint,2,rep,packed,name=frees_in_ms,json=freesInMs,proto3" json:"frees_in_ms,omitempty"`
+	Claims        []*TenantClaim         `protobuf:"bytes,3,rep,name=claims,proto3" json:"claims,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantUse) Reset() {
+	*x = TenantUse{}
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantUse) ProtoMessage() {}
+
+func (x *TenantUse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantUse.ProtoReflect.Descriptor instead.
+func (*TenantUse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TenantUse) GetUsed() []uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
+func (x *TenantUse) GetFreesInMs() []uint64 {
+	if x != nil {
+		return x.FreesInMs
+	}
+	return nil
+}
+
+func (x *TenantUse) GetClaims() []*TenantClaim {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+// TenantClaim is the wire form of lease.TenantClaim.
+type TenantClaim struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rank          uint64                 `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"`
+	Cost          uint64                 `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantClaim) Reset() {
+	*x = TenantClaim{}
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantClaim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantClaim) ProtoMessage() {}
+
+func (x *TenantClaim) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_loan_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantClaim.ProtoReflect.Descriptor instead.
+func (*TenantClaim) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *TenantClaim) GetRank() uint64 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
+func (x *TenantClaim) GetCost() uint64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
+}
+
 var File_waystation_peer_v1_loan_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xf9\x02\n" +
+	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\x9c\x03\n" +
 	"\rBorrowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -402,7 +639,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x04last\x18\r \x01(\bR\x04last\x12\x1a\n" +
 	"\bpriority\x18\x0e \x01(\rR\bpriority\x12\x12\n" +
 	"\x04more\x18\x0f \x01(\bR\x04more\x12\x1c\n" +
-	"\toverdrawn\x18\x10 \x01(\bR\toverdrawn\"\xbb\x01\n" +
+	"\toverdrawn\x18\x10 \x01(\bR\toverdrawn\x12!\n" +
+	"\fshared_limit\x18\x11 \x01(\x04R\vsharedLimit\"\xbb\x01\n" +
 	"\x0eBorrowResponse\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\fR\x04loan\x12\x10\n" +
 	"\x03cap\x18\x02 \x03(\x04R\x03cap\x12\x16\n" +
@@ -416,7 +654,25 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04loan\x18\x03 \x01(\fR\x04loan\"\x18\n" +
-	"\x16NotifyBorrowerResponseBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
+	"\x16NotifyBorrowerResponse\"b\n" +
+	"\x10TenantUseRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\rR\n" +
+	"partitions\x12\x18\n" +
+	"\atenants\x18\x03 \x03(\fR\atenants\"l\n" +
+	"\x11TenantUseResponse\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\rR\n" +
+	"partitions\x127\n" +
+	"\atenants\x18\x02 \x03(\v2\x1d.waystation.peer.v1.TenantUseR\atenants\"x\n" +
+	"\tTenantUse\x12\x12\n" +
+	"\x04used\x18\x01 \x03(\x04R\x04used\x12\x1e\n" +
+	"\vfrees_in_ms\x18\x02 \x03(\x04R\tfreesInMs\x127\n" +
+	"\x06claims\x18\x03 \x03(\v2\x1f.waystation.peer.v1.TenantClaimR\x06claims\"5\n" +
+	"\vTenantClaim\x12\x12\n" +
+	"\x04rank\x18\x01 \x01(\x04R\x04rank\x12\x12\n" +
+	"\x04cost\x18\x02 \x01(\x04R\x04costBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_waystation_peer_v1_loan_proto_rawDescOnce sync.Once
@@ -430,19 +686,25 @@ func file_waystation_peer_v1_loan_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_loan_proto_rawDescData
 }
 
-var file_waystation_peer_v1_loan_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_waystation_peer_v1_loan_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_waystation_peer_v1_loan_proto_goTypes = []any{
 	(*BorrowRequest)(nil),          // 0: waystation.peer.v1.BorrowRequest
 	(*BorrowResponse)(nil),         // 1: waystation.peer.v1.BorrowResponse
 	(*NotifyBorrowerRequest)(nil),  // 2: waystation.peer.v1.NotifyBorrowerRequest
 	(*NotifyBorrowerResponse)(nil), // 3: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseRequest)(nil),       // 4: waystation.peer.v1.TenantUseRequest
+	(*TenantUseResponse)(nil),      // 5: waystation.peer.v1.TenantUseResponse
+	(*TenantUse)(nil),              // 6: waystation.peer.v1.TenantUse
+	(*TenantClaim)(nil),            // 7: waystation.peer.v1.TenantClaim
 }
 var file_waystation_peer_v1_loan_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	6, // 0: waystation.peer.v1.TenantUseResponse.tenants:type_name -> waystation.peer.v1.TenantUse
+	7, // 1: waystation.peer.v1.TenantUse.claims:type_name -> waystation.peer.v1.TenantClaim
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_loan_proto_init() }
@@ -456,7 +718,7 @@ func file_waystation_peer_v1_loan_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_loan_proto_rawDesc), len(file_waystation_peer_v1_loan_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -34,6 +34,7 @@ const (
 	Peer_CancelToolCall_FullMethodName = "/waystation.peer.v1.Peer/CancelToolCall"
 	Peer_Borrow_FullMethodName         = "/waystation.peer.v1.Peer/Borrow"
 	Peer_NotifyBorrower_FullMethodName = "/waystation.peer.v1.Peer/NotifyBorrower"
+	Peer_TenantUse_FullMethodName      = "/waystation.peer.v1.Peer/TenantUse"
 	Peer_Verify_FullMethodName         = "/waystation.peer.v1.Peer/Verify"
 	Peer_Advance_FullMethodName        = "/waystation.peer.v1.Peer/Advance"
 	Peer_Export_FullMethodName         = "/waystation.peer.v1.Peer/Export"
@@ -108,6 +109,8 @@ type PeerClient interface {
 	// NotifyBorrower passes a group hold to a partition that the callee leads, and returns once the hold is applied. That
 	// partition then calls Borrow.
 	NotifyBorrower(ctx context.Context, in *NotifyBorrowerRequest, opts ...grpc.CallOption) (*NotifyBorrowerResponse, error)
+	// TenantUse reports how much of their limits some tenants use in the partitions that the callee leads.
+	TenantUse(ctx context.Context, in *TenantUseRequest, opts ...grpc.CallOption) (*TenantUseResponse, error)
 	// Verify computes a replica's checksum right after it has applied the entry at index. The first
 	// response is empty and confirms that the callee is waiting for that entry. The second has the
 	// result.
@@ -324,6 +327,16 @@ func (c *peerClient) NotifyBorrower(ctx context.Context, in *NotifyBorrowerReque
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(NotifyBorrowerResponse)
 	err := c.cc.Invoke(ctx, Peer_NotifyBorrower_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) TenantUse(ctx context.Context, in *TenantUseRequest, opts ...grpc.CallOption) (*TenantUseResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TenantUseResponse)
+	err := c.cc.Invoke(ctx, Peer_TenantUse_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -654,6 +667,8 @@ type PeerServer interface {
 	// NotifyBorrower passes a group hold to a partition that the callee leads, and returns once the hold is applied. That
 	// partition then calls Borrow.
 	NotifyBorrower(context.Context, *NotifyBorrowerRequest) (*NotifyBorrowerResponse, error)
+	// TenantUse reports how much of their limits some tenants use in the partitions that the callee leads.
+	TenantUse(context.Context, *TenantUseRequest) (*TenantUseResponse, error)
 	// Verify computes a replica's checksum right after it has applied the entry at index. The first
 	// response is empty and confirms that the callee is waiting for that entry. The second has the
 	// result.
@@ -767,6 +782,9 @@ func (UnimplementedPeerServer) Borrow(context.Context, *BorrowRequest) (*BorrowR
 }
 func (UnimplementedPeerServer) NotifyBorrower(context.Context, *NotifyBorrowerRequest) (*NotifyBorrowerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method NotifyBorrower not implemented")
+}
+func (UnimplementedPeerServer) TenantUse(context.Context, *TenantUseRequest) (*TenantUseResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TenantUse not implemented")
 }
 func (UnimplementedPeerServer) Verify(*VerifyRequest, grpc.ServerStreamingServer[VerifyResponse]) error {
 	return status.Error(codes.Unimplemented, "method Verify not implemented")
@@ -1122,6 +1140,24 @@ func _Peer_NotifyBorrower_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(PeerServer).NotifyBorrower(ctx, req.(*NotifyBorrowerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_TenantUse_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TenantUseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).TenantUse(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_TenantUse_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).TenantUse(ctx, req.(*TenantUseRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1642,6 +1678,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "NotifyBorrower",
 			Handler:    _Peer_NotifyBorrower_Handler,
+		},
+		{
+			MethodName: "TenantUse",
+			Handler:    _Peer_TenantUse_Handler,
 		},
 		{
 			MethodName: "Advance",

@@ -1,0 +1,304 @@
+package delivery
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/waystation/waystation/actors/diagnosis"
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cadence"
+)
+
+// tenantGate keeps a group's grants on this node within their tenants' limits. lease.JudgeClaims has the rule.
+//
+// How a tenant with a limit gets a packet:
+//
+//  1. A session picks a lane and prepares the grant as usual, but hands it to the gate. It becomes a claim.
+//  2. The gate's goroutine announces all new claims, and then asks all leaders for the tenants' use and claims
+//     (tenant_survey.go). This is a "round".
+//  3. A grant that fits is proposed. Its claim counts until the grant is applied, and the tally has taken over.
+//  4. Any other grant fails. Its lane goes back, and the window parks the tenant. One claim stays for that partition.
+//  5. Later rounds check the waiting claim. Once it fits, the window shows the tenant's lanes again. The next grant
+//     takes over the claim's rank.
+//
+// The goroutine runs only while there are claims.
+type tenantGate struct {
+	g           *consumerGroup
+	wakeup      chan struct{}
+	roundConfig *repository.GroupConfig // the settings by which the current round judges; only the goroutine uses it
+
+	mu      sync.Mutex // taken last: a caller may hold a leader's lock
+	claims  map[string][]*tenantClaim
+	fresh   []*tenantClaim // the grants for the next round
+	checks  lease.Deadlines[*tenantClaim]
+	running bool
+}
+
+// tenantClaim is the claim of a grant, or of a partition that waits for the tenant's limits.
+type tenantClaim struct {
+	lease.TenantClaim
+	tenant    string
+	leader    *partitionLeader
+	w         *readyWindow
+	op        *grantOp // nil for a waiting claim
+	announced bool     // other nodes must count the grant
+
+	// These fields are for a waiting claim.
+	check    lease.Deadline[*tenantClaim]
+	since    time.Duration
+	verdict  lease.TenantVerdict
+	judgedAt time.Duration
+	unknown  bool // a partition did not answer in the last round
+	unparked bool
+}
+
+const (
+	// maxRoundChecks limits the waiting claims of one round, so that they do not delay the grants.
+	maxRoundChecks = 256
+	// A claim that might fit at any moment is checked after 1/32 of the time for which it has waited, within these bounds.
+	minClaimPoll, maxClaimPoll = 10 * time.Millisecond, 160 * time.Millisecond
+	// maxClaimSleep bounds the effect of a wrong verdict. That can occur while changed limits reach the partitions.
+	maxClaimSleep = time.Minute
+	// costlyRetry is how often a parked tenant's lane is picked again if a cheaper packet would fit, because the costly one may be gone.
+	costlyRetry = 5 * time.Second
+	// unparkedPatience is how long a claim keeps its rank after it fits, if no worker takes the tenant's lane.
+	unparkedPatience = time.Second
+)
+
+// submit queues a grant for the next round.
+func (t *tenantGate) submit(op *grantOp) {
+	c := &tenantClaim{tenant: op.tenant, leader: op.leader, w: op.w, op: op}
+	c.Rank, c.Cost = lease.ClaimRank(t.g.service.cfg.NowMs(), op.leader.partition.ID()), uint64(max(op.cmd.Cost, 1))
+	c.since = t.g.service.mono()
+	t.mu.Lock()
+	if waiting := t.waitingClaim(c.tenant, c.w); waiting != nil && waiting.unparked {
+		c.Rank, c.since = waiting.Rank, waiting.since
+		t.remove(waiting)
+	}
+	op.claim, t.fresh, t.claims[c.tenant] = c, append(t.fresh, c), append(t.claims[c.tenant], c)
+	start := !t.running
+	t.running = true
+	t.mu.Unlock()
+	if start && !t.g.service.spawn(t.run) {
+		t.run() // fails the grant, because the service has stopped
+	}
+	cadence.Wake(t.wakeup)
+}
+
+// waitingClaim returns the tenant's waiting claim in a window, or nil. The caller holds t.mu.
+func (t *tenantGate) waitingClaim(tenant string, w *readyWindow) *tenantClaim {
+	list := t.claims[tenant]
+	if at := slices.IndexFunc(list, func(c *tenantClaim) bool { return c.op == nil && c.w == w }); at >= 0 {
+		return list[at]
+	}
+	return nil
+}
+
+// remove forgets a claim. The caller holds t.mu.
+func (t *tenantGate) remove(c *tenantClaim) {
+	t.checks.Remove(&c.check)
+	if t.claims[c.tenant] = slices.DeleteFunc(t.claims[c.tenant], func(x *tenantClaim) bool { return x == c }); len(t.claims[c.tenant]) == 0 {
+		delete(t.claims, c.tenant)
+	}
+}
+
+// release ends a grant's claim, once the grant has been applied or has failed.
+func (t *tenantGate) release(c *tenantClaim) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.remove(c)
+}
+
+// recheckAll makes all waiting claims due, because the limits may have changed.
+func (t *tenantGate) recheckAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, list := range t.claims {
+		for _, c := range list {
+			if c.op == nil && !c.unparked {
+				t.checks.Set(&c.check, 0)
+			}
+		}
+	}
+	cadence.Wake(t.wakeup)
+}
+
+func (t *tenantGate) run() {
+	d := t.g.service
+	survey := newTenantSurvey(t.g)
+	for {
+		due, wait, more := t.beginRound()
+		switch {
+		case !more:
+			return
+		case len(due) == 0:
+			cadence.SleepOrWake(d.ctx, wait, t.wakeup)
+		default:
+			t.roundConfig = t.g.cfg.Load()
+			t.endRound(due, t.judge(survey, due))
+		}
+	}
+}
+
+// beginRound announces the new grants, and returns them together with the waiting claims that are due. If there are
+// none, wait is the time until the next check. more is false if the goroutine must end.
+func (t *tenantGate) beginRound() (due []*tenantClaim, wait time.Duration, more bool) {
+	now, stopped := t.g.service.mono(), t.g.service.ctx.Err() != nil
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	due, t.fresh = t.fresh, nil
+	for _, c := range due {
+		c.announced = true
+	}
+	for range maxRoundChecks {
+		check, ok := t.checks.Due(now)
+		if !ok {
+			break
+		}
+		if c := check.Value; c.unparked || t.g.windows[c.leader.index].Load() != c.w {
+			t.remove(c)
+		} else {
+			due = append(due, c)
+		}
+	}
+	next, waits := t.checks.Next()
+	t.running = len(due) > 0 || waits && !stopped
+	return due, next - now, t.running
+}
+
+// judge returns a verdict for each claim. It returns nil if a partition has not answered.
+func (t *tenantGate) judge(survey *tenantSurvey, due []*tenantClaim) map[*tenantClaim]lease.TenantVerdict {
+	byTenant, judged := map[string][]*tenantClaim{}, map[*tenantClaim]bool{}
+	var tenants []string
+	for _, c := range due {
+		if byTenant[c.tenant] == nil {
+			tenants = append(tenants, c.tenant)
+		}
+		byTenant[c.tenant], judged[c] = append(byTenant[c.tenant], c), true
+	}
+	reports, complete := survey.ask(tenants, judged)
+	if !complete {
+		return nil
+	}
+	verdicts := map[*tenantClaim]lease.TenantVerdict{}
+	for i, tenant := range tenants {
+		var own []lease.TenantClaim
+		for _, c := range byTenant[tenant] {
+			own = append(own, c.TenantClaim)
+		}
+		for k, v := range lease.JudgeClaims(new(t.roundConfig.LimitsOf(tenant)), &reports[i].use, own, reports[i].claims) {
+			verdicts[byTenant[tenant][k]] = v
+		}
+	}
+	return verdicts
+}
+
+// endRound proposes the grants that fit, and parks or unparks the tenants of the other claims.
+func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]lease.TenantVerdict) {
+	var refused []*grantOp
+	for _, c := range due {
+		switch v, op := verdicts[c], c.op; {
+		case op == nil && (v.Fits || v.TooCostly):
+			t.unpark(c)
+		case op == nil:
+			t.wait(c, v, verdicts == nil)
+		case v.Fits:
+			op.proposeLate()
+		default:
+			t.wait(c, v, verdicts == nil)
+			refused = append(refused, op)
+		}
+	}
+	for _, op := range slices.Backward(refused) { // backwards, because each lane goes to the front
+		op.refuseForTenant()
+	}
+}
+
+// wait makes a claim wait for its next check. A grant's claim becomes its partition's waiting claim, unless there is one.
+func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
+	now := t.g.service.mono()
+	delay := min(max((now-c.since)/32, minClaimPoll), maxClaimPoll)
+	if delay = max(delay+rand.N(delay/4), v.Wait); v.TooCostly { // the jitter separates two nodes whose claims have refused each other
+		delay = min(delay, costlyRetry)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	waiting := t.waitingClaim(c.tenant, c.w)
+	switch {
+	case waiting == nil:
+		c.op.claim = nil
+		waiting, c.check.Value, c.op, c.announced = c, c, nil, false
+	case waiting != c && !waiting.unparked:
+		return
+	}
+	if t.g.cfg.Load() != t.roundConfig { // the verdict may be outdated, and recheckAll has missed the claim
+		delay = 0
+	}
+	waiting.verdict, waiting.judgedAt, waiting.unknown, waiting.unparked = v, now, unknown, false
+	t.checks.Set(&waiting.check, now+min(delay, maxClaimSleep))
+}
+
+// unpark lets the sessions pick the lanes of a waiting claim's tenant again.
+func (t *tenantGate) unpark(c *tenantClaim) {
+	t.mu.Lock()
+	c.unparked = true
+	t.checks.Set(&c.check, t.g.service.mono()+unparkedPatience)
+	t.mu.Unlock()
+	c.leader.unparkTenant(c.w, c.tenant)
+}
+
+// proposeLate proposes a grant that has waited at the gate.
+func (op *grantOp) proposeLate() {
+	pl := op.leader
+	pl.mu.Lock()
+	current := pl.term == op.term
+	pl.mu.Unlock()
+	if op.at = time.Now(); current {
+		pl.partition.Grant(&op.cmd, op.onDone)
+	} else { // if this node leads again, it has already loaded its leases and would miss this one
+		op.done(nil, refuse.NotLeader)
+	}
+}
+
+// refuseForTenant ends a grant for which the tenant's limits have no room.
+func (op *grantOp) refuseForTenant() {
+	op.res.Code = repository.Limited
+	op.s.returnTurn(op.lane.Priority)
+	op.releaseLimits()
+	op.leader.mu.Lock()
+	op.w.Park(op.lane, op.tenant)
+	op.w.updateCounts()
+	op.leader.mu.Unlock()
+	op.s.post(op)
+}
+
+func (pl *partitionLeader) unparkTenant(w *readyWindow, tenant string) {
+	pl.mu.Lock()
+	if w.Unpark(tenant); w.g.variants.route.Load() != nil {
+		for _, l := range w.LanesOf(tenant) {
+			w.routeToVariant(l.Repo, l.Priority)
+		}
+	}
+	grown := w.updateCounts()
+	pl.mu.Unlock()
+	w.g.wake(grown)
+}
+
+// status returns the limit for which a tenant's lanes wait in a partition.
+func (t *tenantGate) status(tenant string, pl *partitionLeader) (x diagnosis.Limit) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.waitingClaim(tenant, t.g.windows[pl.index].Load())
+	if c == nil || c.unparked {
+		return x
+	}
+	x = diagnosis.Limit{Waits: true, OfTenant: true, Resource: c.verdict.Lacks, Unanswered: c.unknown}
+	if c.verdict.Wait > 0 && !c.verdict.TooCostly {
+		x.UntilMs = t.g.service.cfg.NowMs() + (c.judgedAt + c.verdict.Wait - t.g.service.mono()).Milliseconds()
+	}
+	return x
+}

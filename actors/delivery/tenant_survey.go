@@ -1,0 +1,171 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/actors/lease"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/parallel"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
+)
+
+const (
+	// surveyTimeout limits a call to another leader. The workers' credit for the round's grants is blocked meanwhile.
+	surveyTimeout = time.Second
+	// surveyPatience is how long tenants with limits wait for a partition without a leader. It covers an election.
+	// Afterwards this node's own replica of the partition is counted, or nothing if there is none.
+	surveyPatience = 5 * time.Second
+)
+
+// tenantReport is what some partitions know about one tenant.
+type tenantReport struct {
+	use    repository.Use
+	claims []lease.TenantClaim
+}
+
+// tenantSurvey asks the leaders of all partitions about a group's tenants. Only the gate's goroutine uses it.
+type tenantSurvey struct {
+	g *consumerGroup
+	// byNode has the partitions for which each other node answered in the last round. These nodes are asked at the same time.
+	byNode [][]uint32
+	// missingSince has the time since which each missing partition has not answered.
+	missingSince map[uint32]time.Duration
+}
+
+func newTenantSurvey(g *consumerGroup) *tenantSurvey {
+	return &tenantSurvey{g: g, missingSince: map[uint32]time.Duration{}}
+}
+
+// ask returns a report for each tenant, without the claims that are being judged. complete is false if a partition is missing.
+func (s *tenantSurvey) ask(tenants []string, judged map[*tenantClaim]bool) (reports []tenantReport, complete bool) {
+	d := s.g.service
+	reports, open := make([]tenantReport, len(tenants)), make([]uint32, len(d.leaders))
+	for p := range open {
+		open[p] = uint32(p)
+	}
+	add := func(x *peerv1.TenantUseResponse) {
+		open = slices.DeleteFunc(open, func(p uint32) bool { return slices.Contains(x.GetPartitions(), p) })
+		for i, t := range x.GetTenants() {
+			reports[i].add(t)
+		}
+	}
+	add(d.reportTenants(s.g.id, d.serving(open), tenants, judged))
+	known := slices.DeleteFunc(s.byNode, func(list []uint32) bool {
+		return slices.ContainsFunc(list, func(p uint32) bool { return !slices.Contains(open, p) })
+	})
+	s.byNode = nil
+	addRemote := func(x *peerv1.TenantUseResponse) {
+		if len(x.GetPartitions()) > 0 && len(x.GetTenants()) == len(tenants) {
+			s.byNode = append(s.byNode, x.GetPartitions())
+			add(x)
+		}
+	}
+	ctx, cancel := context.WithTimeout(d.ctx, surveyTimeout)
+	defer cancel()
+	for _, x := range parallel.Each(known, func(list []uint32) *peerv1.TenantUseResponse { return s.call(ctx, list[0], list, tenants) }) {
+		addRemote(x)
+	}
+	for _, p := range slices.Clone(open) {
+		if slices.Contains(open, p) {
+			addRemote(s.call(ctx, p, open, tenants))
+		}
+	}
+	if complete = s.hasGivenUpOn(open); complete && len(open) > 0 {
+		add(d.reportTenants(s.g.id, slices.Clone(open), tenants, judged))
+	}
+	return reports, complete
+}
+
+// call asks the leader of partition p about those of the listed partitions that it leads. It returns nil if there is no answer.
+func (s *tenantSurvey) call(ctx context.Context, p uint32, partitions []uint32, tenants []string) *peerv1.TenantUseResponse {
+	d := s.g.service
+	if d.cfg.CallLeader == nil {
+		return nil
+	}
+	q, out := &peerv1.TenantUseRequest{Group: uint32(s.g.id), Partitions: partitions}, &peerv1.TenantUseResponse{}
+	for _, tenant := range tenants {
+		q.Tenants = append(q.Tenants, []byte(tenant))
+	}
+	if _, err := d.cfg.CallLeader(ctx, d.leaders[p].partition.ID(), peerv1.Peer_TenantUse_FullMethodName, q, out); err != nil {
+		return nil
+	}
+	return out
+}
+
+// hasGivenUpOn records which partitions are missing, and reports whether each has been missing for too long.
+func (s *tenantSurvey) hasGivenUpOn(missing []uint32) bool {
+	now, before, all := s.g.service.mono(), s.missingSince, true
+	s.missingSince = map[uint32]time.Duration{}
+	for _, p := range missing {
+		since, ok := before[p]
+		if !ok {
+			since = now
+		}
+		s.missingSince[p], all = since, all && now-since >= surveyPatience
+	}
+	return all
+}
+
+func (r *tenantReport) add(x *peerv1.TenantUse) {
+	var use repository.Use
+	copy(use.Used[:], x.GetUsed())
+	copy(use.FreesInMs[:], x.GetFreesInMs())
+	r.use.Add(&use)
+	for _, c := range x.GetClaims() {
+		r.claims = append(r.claims, lease.TenantClaim{Rank: c.GetRank(), Cost: c.GetCost()})
+	}
+}
+
+// TenantUse implements peerv1.PeerServer.
+func (d *Service) TenantUse(_ context.Context, q *peerv1.TenantUseRequest) (*peerv1.TenantUseResponse, error) {
+	var tenants []string
+	for _, tenant := range q.GetTenants() {
+		tenants = append(tenants, string(tenant))
+	}
+	return d.reportTenants(repository.GroupID(q.GetGroup()), d.serving(q.GetPartitions()), tenants, nil), nil
+}
+
+// serving returns those of the partitions that this node leads. It has then applied all grants of their earlier leaders.
+func (d *Service) serving(partitions []uint32) []uint32 {
+	return slices.DeleteFunc(slices.Clone(partitions), func(p uint32) bool { return int(p) >= len(d.leaders) || !d.leaders[p].isServing() })
+}
+
+// reportTenants reads the claims and the tallies of this node's replicas. It reads the claims first, because a claim
+// ends only after its grant is in the tally. An unreadable tally counts as empty; its partition cannot grant either.
+func (d *Service) reportTenants(id repository.GroupID, partitions []uint32, tenants []string, except map[*tenantClaim]bool) *peerv1.TenantUseResponse {
+	out, g := &peerv1.TenantUseResponse{Partitions: partitions}, d.knownGroup(id)
+	for _, tenant := range tenants {
+		x := &peerv1.TenantUse{}
+		if g != nil {
+			x.Claims = g.gate.claimsOf(tenant, partitions, except)
+		}
+		var sum repository.Use
+		for _, p := range partitions {
+			_ = d.leaders[p].partition.View(func(m *repository.View) error {
+				use, err := m.TenantUse(id, tenant, d.cfg.NowMs())
+				sum.Add(&use)
+				return err
+			})
+		}
+		x.Used, x.FreesInMs = sum.Used[:], sum.FreesInMs[:]
+		out.Tenants = append(out.Tenants, x)
+	}
+	return out
+}
+
+func (t *tenantGate) claimsOf(tenant string, partitions []uint32, except map[*tenantClaim]bool) (list []*peerv1.TenantClaim) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.claims[tenant] {
+		switch {
+		case except[c] || !slices.Contains(partitions, uint32(c.leader.index)):
+		case c.announced:
+			list = append(list, &peerv1.TenantClaim{Cost: c.Cost})
+		default:
+			list = append(list, &peerv1.TenantClaim{Rank: c.Rank, Cost: c.Cost})
+		}
+	}
+	return list
+}
