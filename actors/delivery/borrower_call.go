@@ -180,6 +180,19 @@ func (pl *partitionLeader) holdStarted(id repository.GroupID) {
 	if g := pl.service.knownGroup(id); g != nil {
 		pl.service.metrics.holds.With(g.cfg.Load().Name).Add(1)
 	}
+	pl.service.spawn(func() { pl.announceSharedHold(id) }) // the caller is the partition's loop, which must not wait for a read
+}
+
+// announceSharedHold wakes the borrowers of the groups that share a limit with a held group. Apply has put them on hold too.
+func (pl *partitionLeader) announceSharedHold(id repository.GroupID) {
+	var members []repository.Home
+	_ = pl.partition.View(func(m *repository.View) (err error) { // after an error, each group's next grant here finds the hold
+		members, err = m.Homes(id, 0)
+		return err
+	})
+	for i := range members {
+		pl.limitsChanged(members[i].Group)
+	}
 }
 
 // noteSpread records that another partition is already announcing this group hold, so that this partition need not announce it.

@@ -79,6 +79,9 @@ func (t *tenantGate) submit(op *grantOp) {
 		c.Rank, c.since = waiting.Rank, waiting.since
 		t.remove(waiting)
 	}
+	if op.lane.IsPromoted() {
+		c.Rank = lease.PromotedRank
+	}
 	op.claim, t.fresh, t.claims[c.tenant] = c, append(t.fresh, c), append(t.claims[c.tenant], c)
 	start := !t.running
 	t.running = true
@@ -233,6 +236,7 @@ func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 		c.op.claim = nil
 		waiting, c.check.Value, c.op, c.announced = c, c, nil, false
 	case waiting != c && !waiting.unparked:
+		waiting.Rank = min(waiting.Rank, c.Rank)
 		return
 	}
 	if t.g.cfg.Load() != t.roundConfig { // the verdict may be outdated, and recheckAll has missed the claim

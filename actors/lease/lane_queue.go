@@ -70,7 +70,7 @@ func (q *laneQueue) first() *ReadyLane {
 func (q *laneQueue) push(l *ReadyLane) {
 	switch t := q.count(l); {
 	case t == nil:
-		q.enqueue(l, l.Turn == promotedTurn) // the lane that was promoted last goes first
+		q.enqueue(l, l.IsPromoted()) // the lane that was promoted last goes first
 	case t.front == nil:
 		q.makeFront(t, l)
 	default:

@@ -29,6 +29,9 @@ const (
 // promotedTurn is the Turn of a promoted lane. All other turns are 0 or more.
 const promotedTurn = -1
 
+// IsPromoted reports whether an operator has promoted the lane.
+func (l *ReadyLane) IsPromoted() bool { return l.Turn == promotedTurn }
+
 // assign sets the lane's place from an event. A promoted lane goes to the front of the highest priority.
 func (l *ReadyLane) assign(e *repository.LaneEvent) {
 	l.Tenant, l.Turn, l.Priority, l.indexMs, l.again, l.skipped = e.Tenant, 0, e.Priority, e.IndexMs, nil, 0
@@ -40,7 +43,7 @@ func (l *ReadyLane) assign(e *repository.LaneEvent) {
 // isPlacedFor reports whether the event leaves the lane where it is. A new tenant applies only from the lane's next
 // turn. Otherwise a lane whose tenant keeps changing would never reach the front.
 func (l *ReadyLane) isPlacedFor(e *repository.LaneEvent) bool {
-	return (l.Turn == promotedTurn) == e.Promoted && (e.Promoted || l.Priority == e.Priority)
+	return l.IsPromoted() == e.Promoted && (e.Promoted || l.Priority == e.Priority)
 }
 
 // catchUp applies the last event that arrived while the lane was taken.
@@ -270,7 +273,7 @@ func (w *ReadyWindow) Drop(l *ReadyLane) (back bool) {
 // DropUntil is Drop for a lane that may still be in the index, and should be read again at readyMs.
 func (w *ReadyWindow) DropUntil(l *ReadyLane, readyMs int64) (back bool) {
 	w.WakeAt(readyMs)
-	if l.indexMs == 0 || l.Turn == promotedTurn { // its place in the index is unknown
+	if l.indexMs == 0 || l.IsPromoted() { // its place in the index is unknown
 		w.Rewind()
 	} else {
 		w.queues[l.Priority].readAgain(l)

@@ -20,6 +20,9 @@ type TenantClaim struct {
 	Cost uint64
 }
 
+// PromotedRank is the rank of a promoted lane's claim, which goes before the tenant's other claims.
+const PromotedRank = 1
+
 // ClaimRank returns the rank of a claim that a partition makes at the given time. Earlier claims have lower ranks.
 func ClaimRank(nowMs int64, p repository.PartitionID) uint64 { return uint64(nowMs)<<16 | uint64(p) }
 

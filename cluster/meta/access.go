@@ -10,8 +10,8 @@ const (
 	tableAccessRevision = 14
 )
 
-// AccessRecord stores a key, a namespace's limits, or a cluster setting. Package node/internal/access defines the
-// names and data of all records except ZoneSettings. Apply treats the records as opaque, except in share.go.
+// AccessRecord stores a key, a namespace's limits, a shared limit or a cluster setting. Package node/internal/access defines
+// the names and data of all records except ZoneSettings and the shared limits. Apply treats the records as opaque, except in share.go.
 type AccessRecord struct {
 	// Name is a stored name, so the record is deleted with its namespace.
 	Name string

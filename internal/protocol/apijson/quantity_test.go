@@ -21,6 +21,17 @@ var writtenRates = map[string]string{
 	"0.5/s": "1/2s", ".5": "1/2s", "0.125/s": "1/8s", "2.5/s": "3/1.2s", "0.3/s": "1/3.334s", "3.0/m": "3/m",
 }
 
+func TestWindowsAreSplitOnlyAfterAPeriod(t *testing.T) {
+	for text, want := range map[string]string{
+		"40,000/m,1,000,000/d": "40000/m,1000000/d", "50/min, 1k per day": "50/m,1000/d", "500 RPM,10,000 RPD": "500/m,10000/d", "1,000": "1000/s",
+		"50/m,": "", "50/m,,1/d": "", "50,1000/d": "", "50/m,1/10ms": "",
+	} {
+		if list, err := ParseWindows(text); FormatWindows(list) != want || (err == nil) != (want != "") {
+			t.Errorf("%q is %q, %v; want %q", text, FormatWindows(list), err, want)
+		}
+	}
+}
+
 func TestRatesAsPeopleWriteThem(t *testing.T) {
 	for text, want := range writtenRates {
 		if n, period, err := readBudget(text); err != nil || Rate(n, period) != want {

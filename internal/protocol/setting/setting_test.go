@@ -13,7 +13,7 @@ import (
 )
 
 func TestEverySettingIsDescribed(t *testing.T) {
-	for _, m := range []proto.Message{&waystationv1.GroupSettings{}, &waystationv1.NamespaceSettings{}, &waystationv1.Limits{}} {
+	for _, m := range []proto.Message{&waystationv1.GroupSettings{}, &waystationv1.NamespaceSettings{}, &waystationv1.Limits{}, &waystationv1.SharedLimitSettings{}} {
 		fields := m.ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {
 			f := fields.Get(i)

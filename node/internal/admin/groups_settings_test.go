@@ -3,6 +3,7 @@ package admin
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -89,14 +90,15 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 		"order_policy":"park","time_to_live":"8s","strategy":"sticky","rate_limit":100,"worker_rate":16,"worker_rate_min":15,"result_ttl":"20s",
 		"kind_result_ttl":{"k":"21s","l":"22s"},"variant":"v","variant_share":31,"variant_match":"a=b","variant_max_failures":33,"variant_stopped":"why",
 		"repos":["a/*","!a/x"],"kinds":["k"],"paused":true,"newest_by":"meta:b","debounce":"1s","debounce_max":"2s","stop_superseded":true,
-		"rate_period":"2s","budget":55,"budget_period":"56s","max_in_flight":57,"fair_by":"owner","tenant_weight":{"a":61,"b":62}`)
+		"rate_period":"2s","budget":55,"budget_period":"56s","max_in_flight":57,"fair_by":"owner","tenant_weight":{"a":61,"b":62},
+		"tenant_max_in_flight":{"*":"2"},"tenant_rate_limit":{"*":"3/m,4/h","a":"0"},"tenant_budget":{"b":"5/s"},"more_rate_limits":"200/m,300/d","more_budgets":"66/h","limit":"l"`)
 	fields := want.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		testkit.Equal(t, "the test sets "+fields.Get(i).TextName(), want.ProtoReflect().Has(fields.Get(i)), true)
 	}
 	c := repository.DefaultGroupConfig("g")
 	testkit.NoError(t, applyGroupSettings(&c, want, true))
-	c.Variant.Stopped = "why"
+	c.Variant.Stopped, c.Shared = "why", &repository.SharedLimit{Name: "l"}
 	testkit.NoError(t, applyGroupSettings(&c, settingsOf(t, `"start":"2020-01-02T03:04:05.005000001Z"`), false)) // rounds up to the same start
 	got, err := groupToProto(meta.ConsumerGroup{ID: 3, Name: "g", Version: 4, Settings: c.Append(nil)})
 	testkit.NoError(t, err)
@@ -108,6 +110,37 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 	}
 	testkit.NoError(t, applyGroupSettings(&c, settingsOf(t, `"time_to_live":"0s","kind_result_ttl":{"k":"0s","l":"0s"},"rate_limit":0,"worker_rate":0`), false))
 	testkit.Equal(t, "cleared", []uint64{c.TimeToLiveMs, uint64(len(c.KindTTLs)), c.RateLimit, c.WorkerRate, c.WorkerRateMin}, make([]uint64, 5))
+}
+
+func TestWindowsAndTenantLimitsAreChecked(t *testing.T) {
+	for fields, field := range map[string]string{
+		`"rate_limit":1,"more_rate_limits":"2/m,3/h,4/d"`: "", `"rate_limit":1,"more_rate_limits":"2/m,3/h,4/d,5/2h"`: "rate_limit",
+		`"rate_limit":1,"more_rate_limits":"2/s"`: "rate_limit", `"more_budgets":"2/m"`: "budget", `"budget":1,"more_budgets":"2/25h"`: "more_budgets",
+		`"rate_limit":1,"more_rate_limits":"0/m,3/h"`: "more_rate_limits", `"tenant_rate_limit":{"*":"2M/d"}`: "tenant_rate_limit",
+		`"tenant_budget":{"*":"2M/d"}`: "", `"tenant_budget":{"a/b":"1"}`: "tenant_budget", `"tenant_budget":{"a":"many"}`: "tenant_budget",
+		`"tenant_max_in_flight":{"*":"2/m"}`: "tenant_max_in_flight", `"fair_by":"","tenant_max_in_flight":{"*":"2"}`: "tenant_max_in_flight",
+	} {
+		c := repository.DefaultGroupConfig("g")
+		c.FairBy = "owner"
+		testkit.Equal(t, fields, refusedField(applyGroupSettings(&c, settingsOf(t, fields), false)), field)
+	}
+}
+
+// Charges are recorded by a window's position, so a window that moved would lose its count.
+func TestUnchangedWindowKeepsItsPosition(t *testing.T) {
+	c := repository.DefaultGroupConfig("g")
+	daily := func(fields string) int {
+		testkit.NoError(t, applyGroupSettings(&c, settingsOf(t, fields), false))
+		own := c.OwnLimits()
+		return slices.IndexFunc(own[:], func(x repository.Limit) bool { return x.Period == 86_400_000 })
+	}
+	at := daily(`"rate_limit":50,"rate_period":"60s","more_rate_limits":"1000/d"`)
+	for _, fields := range []string{
+		`"rate_limit":5,"more_rate_limits":"50/m,2000/d"`, `"max_batch":1`, `"rate_limit":900,"rate_period":"86400s"`, `"more_rate_limits":"9/h"`,
+	} {
+		testkit.Equal(t, fields, daily(fields), at)
+	}
+	testkit.Equal(t, "after a single window", daily(`"rate_limit":5`), -1)
 }
 
 func TestRefusedSettingNamesItsValidValues(t *testing.T) {

@@ -70,6 +70,31 @@ func TestApply(t *testing.T) {
 	cli(t, "", "apply", "-f", full).says(t, exitOK, "nothing to change")
 }
 
+func TestApplyLimits(t *testing.T) {
+	startNode(t)
+	const limits = "namespaces:\n  team:\n    shared_limits:\n      provider: {rate_limit: '1k/d, 50/m', max_in_flight: 4}\n"
+	const group = `    groups:
+      ci:
+        limit: provider
+        budget: 1M/d,40000/m
+        fair_by: owner
+        tenant_max_in_flight: 2
+        tenant_rate_limit: {"*": 100/h, acme: 0}
+`
+	cli(t, "namespaces:\n  team:\n"+group, "apply", "-f", "-").says(t, exitUsage, "there is no shared limit provider")
+	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "create limit team/provider", "budget: 40000/m,1000000/d", "3 created")
+	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "", "limit", "list", "--namespace", "team").says(t, exitOK, "50/m,1000/d", "ci")
+	cli(t, "", "limit", "set", "provider", "--budget", "5/m", "--namespace", "team").says(t, exitOK, "50/m,1000/d", "5/m")
+	cli(t, "", "group", "set", "ci", "--namespace", "team", "--tenant-rate-limit", "acme=", "--tenant-rate-limit", "paid=9/m,99/h", "--budget", "40000/m").
+		says(t, exitOK, "rate limit of each tenant", "9/m,99/h")
+	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "budget: 5/m -> (not set)", "budget: 40000/m -> 40000/m,1000000/d", "2 updated")
+	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "namespaces:\n  team:\n    groups:\n      ci:\n", "apply", "-f", "-").says(t, exitOK, "limit: provider -> (not set)", "left alone: limit team/provider")
+	cli(t, "", "limit", "delete", "provider", "--namespace", "team").says(t, exitOK, "deleted: provider")
+	cli(t, "", "limit", "show", "provider", "--namespace", "team").says(t, exitFailure, "no shared limit")
+}
+
 func TestApplyChecksEverythingFirst(t *testing.T) {
 	startNode(t)
 	cli(t, "", "group", "create", "old", "--start", "latest").says(t, exitOK)

@@ -35,13 +35,17 @@ func (p *provider) serve(f *fixture, handle func(*client.Delivery) error) {
 }
 
 func (p *provider) serveWith(f *fixture, handlers int, handle func(*client.Delivery) error) {
+	p.serveGroup(f, "g", handlers, handle)
+}
+
+func (p *provider) serveGroup(f *fixture, group string, handlers int, handle func(*client.Delivery) error) {
 	c := testkit.Must(client.Dial(f.ctx, f.cfg.Listen, client.WithDialer(func(ctx context.Context, target string) (net.Conn, error) {
 		return f.run.hooks.Network.Dial(ctx, "tcp", target)
 	})))
 	ctx, stop := context.WithCancel(f.t.Context())
 	var worker sync.WaitGroup
 	worker.Go(func() {
-		_ = c.Work(ctx, "g", func(_ context.Context, d *client.Delivery) error { // Work returns when the test ends or the node stops
+		_ = c.Work(ctx, group, func(_ context.Context, d *client.Delivery) error { // Work returns when the test ends or the node stops
 			p.mu.Lock()
 			p.calls, p.inFlight = append(p.calls, providerCall{d.RepoID, time.Now()}), p.inFlight+1
 			p.peak = max(p.peak, p.inFlight)

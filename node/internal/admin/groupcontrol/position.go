@@ -33,7 +33,7 @@ func (c *Control) GetPosition(ctx context.Context, q *waystationv1.GetPositionRe
 	if err != nil || first.GetPosition() == nil {
 		return &waystationv1.GetPositionResponse{}, err
 	}
-	out := &waystationv1.GetPositionResponse{Queued: true, Ahead: first.GetPosition().GetBehind()}
+	out := &waystationv1.GetPositionResponse{Queued: true, Ahead: first.GetPosition().GetBehind(), AtLeast: first.GetCapped()}
 	answers, errs := askAll(c, func(p uint32) (*peerv1.AheadResponse, error) {
 		return c.callAhead(ctx, &peerv1.AheadRequest{Partition: p, Group: uint32(id), Position: first.GetPosition()})
 	})
@@ -71,6 +71,8 @@ func (s *leaderService) ahead(ctx context.Context, q *peerv1.AheadRequest) (*pee
 		}
 		x, err := m.PositionOf(id, q.GetRepo(), repository.Seq(q.GetSequence()), now)
 		if x.Queued {
+			g, _ := m.GroupByID(id)
+			resp.Capped = g.LimitsOf(x.Tenant) != repository.LimitSet{} // other tenants' packets overtake while this tenant is at its limit
 			resp.Position = &peerv1.QueuePosition{Behind: x.Behind, Promoted: x.Promoted, Priority: uint32(x.Priority), IndexMs: x.IndexMs, Tenant: []byte(x.Tenant)}
 		}
 		return err

@@ -1,0 +1,106 @@
+package delivery
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+func rates(list ...repository.Limit) (s repository.LimitSet) {
+	s.SetWindows(repository.ResourcePackets, list)
+	return s
+}
+
+// withSharedLimit runs f with one worker for each of the groups "g" and "h", which share a limit.
+func withSharedLimit(t *testing.T, limits repository.LimitSet, f func(t *testing.T, d *deliveryHarness, g, h *testWorker)) {
+	t.Helper()
+	withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
+		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelTenants })
+		g, h := d.open(SessionConfig{Credit: 100}), d.open(SessionConfig{Group: "h", Credit: 100})
+		for _, name := range []string{"g", "h"} {
+			c, _ := d.groups.Group(name)
+			c.SetShared(&repository.SharedLimit{ID: 77, Name: "provider", Limits: limits})
+			d.service.UpdateGroup(d.groups.set(c))
+		}
+		actorstest.Pass(time.Second)
+		f(t, d, g, h)
+	})
+}
+
+// workTogether runs two workers. It returns the deliveries of each, and all of them in the order of time.
+func workTogether(g, h *testWorker, d time.Duration) (first, second, all []timedDelivery) {
+	var other sync.WaitGroup
+	other.Go(func() { second = h.workFor(d) })
+	first = g.workFor(d)
+	other.Wait()
+	all = slices.Concat(first, second)
+	slices.SortFunc(all, func(a, b timedDelivery) int { return a.at.Compare(b.at) })
+	return first, second, all
+}
+
+func TestEachWindowOfALimitHolds(t *testing.T) {
+	withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
+		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelTenants })
+		d.update(func(c *repository.GroupConfig) {
+			c.SetOwnLimits(rates(repository.Limit{Most: 25, Period: 600_000}, repository.Limit{Most: 10, Period: 60_000}, repository.Limit{Most: 2}))
+		})
+		d.fill(40, 3)
+		log := d.open(SessionConfig{Credit: 100}).workFor(19 * time.Minute)
+		got := []int{len(log), busiestWindow(log, 10*time.Minute), busiestWindow(log, time.Minute), busiestWindow(log, time.Second)}
+		testkit.Equal(t, "packets, and the most in ten minutes, a minute and a second", got, []int{50, 25, 10, 2})
+	})
+}
+
+func TestSharedLimitIsExactUsedAndDivided(t *testing.T) {
+	for _, limit := range []int{3, 50} {
+		withSharedLimit(t, rates(repository.Limit{Most: uint64(limit), Period: 60_000}), func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
+			d.fill(40, limit/2+1)
+			first, second, all := workTogether(g, h, 16*time.Minute)
+			if most := busiestWindow(all, time.Minute); most > limit || len(all)*10 < 9*16*limit || min(len(first), len(second))*5 < 2*len(all) {
+				t.Errorf("%d and %d packets, at most %d in a minute; the limit is %d", len(first), len(second), most, limit)
+			}
+		})
+	}
+}
+
+func TestGroupAtItsOwnLimitLeavesTheSharedLimitToOthers(t *testing.T) {
+	withSharedLimit(t, rates(repository.Limit{Most: 5, Period: 60_000}), func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
+		d.update(func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 1, uint64(anHour) })
+		d.fill(40, 2)
+		first, second, _ := workTogether(g, h, 10*time.Minute)
+		testkit.Equal(t, "packets", []int{len(first), len(second)}, []int{1, 49})
+	})
+}
+
+func TestGroupThatLeavesASharedLimitStillCounts(t *testing.T) {
+	withSharedLimit(t, rates(repository.Limit{Most: 20, Period: 60_000}), func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
+		d.fill(40, 1)
+		_, _, all := workTogether(g, h, 5*time.Second)
+		d.update(func(c *repository.GroupConfig) { c.SetShared(nil) })
+		free, limited, _ := workTogether(g, h, 50*time.Second)
+		testkit.Equal(t, "packets together, then of the group that stays", []int{len(all), len(limited)}, []int{20, 0})
+		if len(free) < 20 {
+			t.Errorf("the group that left got %d packets", len(free))
+		}
+		testkit.Equal(t, "packets in the next minute", len(h.workFor(time.Minute)), 20)
+	})
+}
+
+func TestHoldStopsAllGroupsOfALimit(t *testing.T) {
+	withSharedLimit(t, repository.LimitSet{}, func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
+		d.send("first", 1)
+		h.allDone(h.take(1))
+		s := retry(&g.take(1)[0], "429")
+		s.HoldGroup, s.RetryAfterMs = true, 10_000
+		g.settle(s).want("OK")
+		actorstest.Pass(100 * time.Millisecond)
+		d.fill(40, 1)
+		testkit.Equal(t, "the other group's packets during the hold", len(h.workFor(9*time.Second)), 0)
+		testkit.Equal(t, "afterwards", len(h.workFor(9*time.Second)), 40)
+	})
+}

@@ -1,0 +1,151 @@
+package delivery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/wire"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+const anHour = repository.Period(3_600_000)
+
+// tenantLimit limits one tenant, or all. A limit of 0 makes the tenant unlimited.
+func tenantLimit(tenant string, kind repository.Resource, most uint64, period repository.Period) func(*repository.GroupConfig) {
+	return func(c *repository.GroupConfig) {
+		l := repository.TenantLimit{Tenant: tenant, Kind: kind}
+		if most > 0 {
+			l.Windows = []repository.Limit{{Most: most, Period: period}}
+		}
+		byOwner(c)
+		c.SetTenantLimit(l)
+	}
+}
+
+func ofTenant(log []timedDelivery, tenant string) []timedDelivery {
+	return slices.DeleteFunc(slices.Clone(log), func(x timedDelivery) bool { return !strings.HasPrefix(x.Repo, tenant+"/") })
+}
+
+func TestTenantRateIsExactAndUsed(t *testing.T) {
+	for _, repos := range []int{1, 40} {
+		withTenants(t, tenantLimit("*", repository.ResourcePackets, 10, 60_000), func(t *testing.T, d *deliveryHarness) {
+			d.update(tenantLimit("paid", repository.ResourcePackets, 30, 60_000))
+			d.update(tenantLimit("own", repository.ResourcePackets, 0, 0))
+			for _, tenant := range []string{"free", "paid", "own"} {
+				d.sendEach(repos, 200/repos, wire.PacketFields{RepoID: tenant + "/"})
+			}
+			log := d.open(SessionConfig{Credit: 16}).workFor(5 * time.Minute)
+			for tenant, want := range map[string][]int{"free": {50, 10}, "paid": {150, 30}, "own": {200, 200}} {
+				got := ofTenant(log, tenant)
+				testkit.Equal(t, tenant+": packets, and the most in a minute", []int{len(got), busiestWindow(got, time.Minute)}, want)
+			}
+		})
+	}
+}
+
+func TestTenantsAtTheirLimitDelayNobody(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourcePackets, 1, anHour), func(t *testing.T, d *deliveryHarness) {
+		const tenants = 700 // more than the windows of all partitions admit
+		w := d.open(SessionConfig{Credit: 4})
+		d.sendEach(600, 1, wire.PacketFields{RepoID: "flood/"})
+		for i := range tenants {
+			d.send(fmt.Sprint("t", i, "/api"), 2)
+		}
+		testkit.Equal(t, "first packets", len(w.workFor(time.Minute)), tenants+1)
+		before := d.entries()
+		testkit.Equal(t, "packets and entries at the limit", []any{len(w.workFor(5 * time.Minute)), d.entries()}, []any{0, before})
+		d.send("new/api", 1)
+		testkit.Equal(t, "the new tenant's packet", len(w.atOnce()), 1)
+		d.update(tenantLimit("flood", repository.ResourcePackets, 0, 0))
+		testkit.Equal(t, "packets after an upgrade", len(w.workFor(time.Second)), 599)
+	})
+}
+
+func TestTenantsRepositoriesTakeTurnsWithinItsLimit(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourceSlots, 1, 0), func(t *testing.T, d *deliveryHarness) {
+		d.sendEach(8, 50, wire.PacketFields{RepoID: "acme/"})
+		w, seen := d.open(SessionConfig{Credit: 8}), map[string]bool{}
+		for range 24 {
+			actorstest.Pass(time.Second)
+			got := w.atOnce()
+			if len(got) != 1 {
+				t.Fatalf("%d packets are in flight", len(got))
+			}
+			seen[got[0].Repo] = true
+			w.allDone(got)
+		}
+		testkit.Equal(t, "repositories", len(seen), 8)
+	})
+}
+
+func TestTenantBudgetCountsTheReportedCost(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourceCost, 1000, anHour), func(t *testing.T, d *deliveryHarness) {
+		w := d.open(SessionConfig{Credit: 8})
+		d.sendCost("acme/huge", 1001, 1)
+		d.sendEach(8, 1, wire.PacketFields{RepoID: "acme/", Cost: 600})
+		for _, cost := range []uint32{100, 100, 300} {
+			actorstest.Pass(time.Second)
+			got := w.atOnce()
+			if len(got) != 1 || got[0].Repo == "acme/huge" {
+				t.Fatalf("before the cost %d: got %v", cost, got)
+			}
+			s := dones(got)[0]
+			s.Cost = &cost
+			w.settle(s).want("OK")
+		}
+		testkit.Equal(t, "packets beyond the budget", len(w.workFor(50*time.Minute)), 0)
+		testkit.Equal(t, "packets in the next hour", len(w.workFor(20*time.Minute)), 1)
+	})
+}
+
+func TestTenantLimitOutlastsAChangeOfLeader(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourcePackets, 5, anHour), func(t *testing.T, d *deliveryHarness) {
+		d.sendEach(40, 1, wire.PacketFields{RepoID: "acme/"})
+		testkit.Equal(t, "packets", len(d.open(SessionConfig{Credit: 8}).workFor(time.Second)), 5)
+		for _, p := range d.relay.Partitions() {
+			d.proposer.Resign(p.Group())
+			actorstest.Pass(time.Second)
+			d.proposer.Lead(p.Group())
+		}
+		actorstest.Pass(time.Second)
+		w := d.open(SessionConfig{Credit: 8})
+		testkit.Equal(t, "packets under the new leaders", len(w.workFor(time.Minute)), 0)
+	})
+}
+
+func TestTenantsWaitOnlyBrieflyForAPartitionWithoutALeader(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourcePackets, 3, anHour), func(t *testing.T, d *deliveryHarness) {
+		w := d.open(SessionConfig{Credit: 8})
+		d.send("acme/first", 2)
+		testkit.Equal(t, "packets before", len(w.workFor(time.Second)), 2)
+		lost := d.partition("acme/first")
+		d.proposer.Resign(lost.Group())
+		actorstest.Pass(time.Second)
+		for i := range 20 {
+			if repo := fmt.Sprint("acme/", i); d.partition(repo) != lost {
+				d.send(repo, 1)
+			}
+		}
+		testkit.Equal(t, "packets during an election", len(w.workFor(4*time.Second)), 0)
+		testkit.Equal(t, "packets afterwards", len(w.workFor(time.Minute)), 1)
+	})
+}
+
+func TestPromotionDoesNotExceedATenantsLimit(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourcePackets, 1, 60_000), func(t *testing.T, d *deliveryHarness) {
+		d.sendEach(40, 1, wire.PacketFields{RepoID: "acme/"})
+		w := d.open(SessionConfig{Credit: 8})
+		testkit.Equal(t, "packets", len(w.workFor(time.Second)), 1)
+		d.send("acme/urgent", 1)
+		d.promote("acme/urgent")
+		testkit.Equal(t, "packets at the limit", len(w.workFor(50*time.Second)), 0)
+		if log := w.workFor(time.Minute); len(log) != 1 || log[0].Repo != "acme/urgent" {
+			t.Errorf("the next minute has %v", log)
+		}
+	})
+}
