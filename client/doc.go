@@ -108,7 +108,7 @@
 //   - Taking a packet back: [Client.Cancel], [Client.CancelID], [Client.CancelInGroup].
 //   - Why a repository is not making progress: [Client.Repository].
 //   - Dead letters: [Client.AllDeadLetters], [Client.RedriveDeadLetters], [Client.DiscardDeadLetters].
-//   - Consumer groups: [Client.CreateGroup], [Client.UpdateGroup], [Client.Workers].
+//   - Consumer groups: [Client.CreateGroup], [Client.UpdateGroup], [Client.CreateSharedLimit], [Client.Workers].
 //   - Nodes: [Client.Cluster], [Client.DrainNode], [Client.RemoveNode].
 //   - Zones: [Client.Zones], [Client.PreferZones], [Client.DrainZone], [Client.UndoDrainZone].
 //

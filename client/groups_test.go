@@ -21,7 +21,8 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		kind_result_ttl{key:"l" value{}}
 		variant:"d" variant_share:10 variant_match:"e" variant_max_failures:11 repos:"f" kinds:"g" paused:true
 		newest_by:"h" debounce{seconds:12} debounce_max{seconds:13} stop_superseded:true budget:14 max_in_flight:15 rate_period{seconds:16}
-		budget_period{seconds:17} fair_by:"i" tenant_weight{key:"m" value:18}`
+		budget_period{seconds:17} fair_by:"i" tenant_weight{key:"m" value:18} tenant_max_in_flight{key:"n" value:"1"}
+		tenant_rate_limit{key:"o" value:"2"} tenant_budget{key:"p" value:"3"} more_rate_limits:"q" more_budgets:"r" limit:"s"`
 	seconds := func(n int) *time.Duration { return new(time.Duration(n) * time.Second) }
 	settings := GroupSettings{
 		new("a"), new(1), seconds(2), seconds(3), seconds(4), new(5), new("b"), seconds(0), new("c"), new(0), new(6), new(7), seconds(8),
@@ -33,6 +34,10 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		new("h"), seconds(12), seconds(13), new(true), new(14), new(15), seconds(16), seconds(17),
 		new("i"),
 		map[string]int{"m": 18},
+		map[string]string{"n": "1"},
+		map[string]string{"o": "2"},
+		map[string]string{"p": "3"},
+		new("q"), new("r"), new("s"),
 	}
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.atLevel(wire.LevelCostly, wire.LevelCostly)
@@ -41,6 +46,23 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		out.expect(t, "group", &GroupInfo{"g", 2, settings, "why"}, nil)
 		background(func() []any { return testkit.Values(s.UpdateGroup(t.Context(), "g", GroupSettings{})) })
 		s.next("a:1", 0).expect(`name:"g" settings{}`)
+	})
+}
+
+func TestSharedLimitKeepsEveryField(t *testing.T) {
+	const text = `name:"l" settings{rate_limit:"a" budget:"b" max_in_flight:1}`
+	want := SharedLimit{"l", SharedLimitSettings{new("a"), new("b"), new(1)}, []string{"g"}}
+	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
+		out := background(func() []any { return testkit.Values(s.CreateSharedLimit(t.Context(), "l", want.Settings)) })
+		s.next("a:1", 0).expect(text).send(`limit{`, text, `groups:"g"}`)
+		out.expect(t, "created", &want, nil)
+		out = background(func() []any { return testkit.Values(s.SharedLimits(t.Context())) })
+		s.next("a:1", 0).send(`limits{`, text, `groups:"g"}`)
+		out.expect(t, "listed", []SharedLimit{want}, nil)
+		background(func() []any {
+			return testkit.Values(s.UpdateSharedLimit(t.Context(), "l", SharedLimitSettings{Budget: new("")}))
+		})
+		s.next("a:1", 0).expect(`name:"l" settings{budget:""}`)
 	})
 }
 
