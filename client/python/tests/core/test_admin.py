@@ -22,6 +22,27 @@ def test_a_group_is_created_changed_and_deleted(relay):
         admin.get_group("g")
 
 
+def test_limits_for_tenants_and_a_shared_limit(relay):
+    admin = relay.admin
+    admin.create_shared_limit("provider", rate_limit="50/m,1000/d", budget=400)
+    admin.create_group(
+        "limited", fair_by="owner", limit="provider", budget="9/m,90/h", tenant_max_in_flight={"*": 2, "a": 0, "b": 5}
+    )
+    group = admin.update_group("limited", tenant_max_in_flight={"b": ""}, tenant_rate_limit={"*": "100/h"})
+    assert (group["limit"], group["budget"], group["more_budgets"]) == ("provider", 9, "90/h")
+    assert (group["tenant_max_in_flight"], group["tenant_rate_limit"]) == ({"*": "2", "a": "0"}, {"*": "100/h"})
+    admin.update_shared_limit("provider", max_in_flight=3)
+    limit = admin.get_shared_limit("provider")
+    assert (limit["rate_limit"], limit["budget"], limit["max_in_flight"]) == ("50/m,1000/d", "400/s", 3)
+    assert limit["groups"] == ["limited"]
+    assert admin.list_shared_limits()["limits"] == [limit]
+    admin.update_group("limited", limit="")
+    admin.delete_shared_limit("provider")
+    with pytest.raises(NotFoundError):
+        admin.get_shared_limit("provider")
+    admin.delete_group("limited")
+
+
 @pytest.mark.parametrize("name", ["a//b/", "..", "a?b#c d%2F", "a/packets/1", "日本"])
 def test_a_name_stays_text_in_a_path(relay, name):
     relay.publish(name, b"x", id=name)

@@ -20,6 +20,22 @@ test("a group is created, changed and deleted", LIMIT, async () => {
   await assert.rejects(admin.getGroup("g"), NotFoundError);
 });
 
+test("a group has limits for tenants and a shared limit", LIMIT, async () => {
+  const { admin } = team().client();
+  await admin.createSharedLimit({ name: "provider", rateLimit: "50/m,1000/d", budget: 400 });
+  await admin.createGroup({ name: "limited", fairBy: "owner", limit: "provider", budget: "9/m,90/h", tenantMaxInFlight: { "*": 2, a_b: 0, c: 5 } });
+  const group = await admin.updateGroup("limited", { tenantMaxInFlight: { c: "" }, tenantRateLimit: { "*": "100/h" } });
+  assert.deepEqual(group, { ...group, limit: "provider", budget: 9, moreBudgets: "90/h", tenantMaxInFlight: { "*": "2", a_b: "0" }, tenantRateLimit: { "*": "100/h" } });
+  await admin.updateSharedLimit("provider", { maxInFlight: 3 });
+  const limit = await admin.getSharedLimit("provider");
+  assert.deepEqual(limit, { ...limit, rateLimit: "50/m,1000/d", budget: "400/s", maxInFlight: 3, groups: ["limited"] });
+  assert.deepEqual((await admin.listSharedLimits()).limits, [limit]);
+  await admin.updateGroup("limited", { limit: "" });
+  await admin.deleteSharedLimit("provider");
+  await assert.rejects(admin.getSharedLimit("provider"), NotFoundError);
+  await admin.deleteGroup("limited");
+});
+
 test("a name stays text in a path and in a query", LIMIT, async () => {
   const relay = team().client();
   for (const name of ["a//b/", "..", "a?b#c d+%2F&", "a/packets/1", "日本", "{packet}", "17"]) {

@@ -512,7 +512,7 @@ export interface CreateGroupResponse {
     /**
      * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
      * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-     * fields.
+     * fields, and "50/m,1000/d" also sets more_rate_limits.
      */
     rateLimit?: number;
     /**
@@ -604,6 +604,36 @@ export interface CreateGroupResponse {
      * removes a tenant from the list. Tenants that are not in the map stay unchanged.
      */
     tenantWeight?: Record<string, number>;
+    /**
+     * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+     * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+     * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+     * "*".
+     */
+    tenantMaxInFlight?: Record<string, string>;
+    /**
+     * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+     * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+     */
+    tenantRateLimit?: Record<string, string>;
+    /**
+     * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+     * tenant_rate_limit.
+     */
+    tenantBudget?: Record<string, string>;
+    /**
+     * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+     * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+     * period.
+     */
+    moreRateLimits?: string;
+    /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+    moreBudgets?: string;
+    /**
+     * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+     * none.
+     */
+    limit?: string;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -767,7 +797,7 @@ export interface UpdateGroupResponse {
     /**
      * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
      * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-     * fields.
+     * fields, and "50/m,1000/d" also sets more_rate_limits.
      */
     rateLimit?: number;
     /**
@@ -859,6 +889,36 @@ export interface UpdateGroupResponse {
      * removes a tenant from the list. Tenants that are not in the map stay unchanged.
      */
     tenantWeight?: Record<string, number>;
+    /**
+     * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+     * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+     * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+     * "*".
+     */
+    tenantMaxInFlight?: Record<string, string>;
+    /**
+     * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+     * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+     */
+    tenantRateLimit?: Record<string, string>;
+    /**
+     * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+     * tenant_rate_limit.
+     */
+    tenantBudget?: Record<string, string>;
+    /**
+     * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+     * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+     * period.
+     */
+    moreRateLimits?: string;
+    /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+    moreBudgets?: string;
+    /**
+     * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+     * none.
+     */
+    limit?: string;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -925,7 +985,7 @@ export interface Group {
     /**
      * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
      * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-     * fields.
+     * fields, and "50/m,1000/d" also sets more_rate_limits.
      */
     rateLimit?: number;
     /**
@@ -1017,6 +1077,36 @@ export interface Group {
      * removes a tenant from the list. Tenants that are not in the map stay unchanged.
      */
     tenantWeight?: Record<string, number>;
+    /**
+     * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+     * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+     * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+     * "*".
+     */
+    tenantMaxInFlight?: Record<string, string>;
+    /**
+     * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+     * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+     */
+    tenantRateLimit?: Record<string, string>;
+    /**
+     * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+     * tenant_rate_limit.
+     */
+    tenantBudget?: Record<string, string>;
+    /**
+     * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+     * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+     * period.
+     */
+    moreRateLimits?: string;
+    /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+    moreBudgets?: string;
+    /**
+     * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+     * none.
+     */
+    limit?: string;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1566,6 +1656,61 @@ export interface Schedule {
     /** LastAt is the last time for which a packet was published; absent if there is none or it is unknown. */
     lastAt?: Date;
     nextAt?: Date;
+}
+export interface CreateSharedLimitResponse {
+    name: string;
+    /** Version starts at 1 and grows with each change of the settings. */
+    version: number;
+    /**
+     * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+     * no limit.
+     */
+    rateLimit?: string;
+    /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+    budget?: string;
+    /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+    maxInFlight?: number;
+    /** Groups are the groups that use the limit, sorted by name. */
+    groups: string[];
+}
+export interface UpdateSharedLimitResponse {
+    name: string;
+    /** Version starts at 1 and grows with each change of the settings. */
+    version: number;
+    /**
+     * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+     * no limit.
+     */
+    rateLimit?: string;
+    /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+    budget?: string;
+    /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+    maxInFlight?: number;
+    /** Groups are the groups that use the limit, sorted by name. */
+    groups: string[];
+}
+export interface DeleteSharedLimitResponse {
+    /** The name of the shared limit. */
+    deleted: string;
+}
+export interface ListSharedLimitsResponse {
+    limits: SharedLimit[];
+}
+export interface SharedLimit {
+    name: string;
+    /** Version starts at 1 and grows with each change of the settings. */
+    version: number;
+    /**
+     * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+     * no limit.
+     */
+    rateLimit?: string;
+    /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+    budget?: string;
+    /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+    maxInFlight?: number;
+    /** Groups are the groups that use the limit, sorted by name. */
+    groups: string[];
 }
 export interface ListWorkersResponse {
     /** Workers are sorted by group and name. */
@@ -2319,7 +2464,7 @@ export interface CreateGroupRequest {
     /**
      * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
      * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-     * fields.
+     * fields, and "50/m,1000/d" also sets more_rate_limits.
      */
     rateLimit?: number | string | undefined;
     /**
@@ -2406,6 +2551,36 @@ export interface CreateGroupRequest {
      * removes a tenant from the list. Tenants that are not in the map stay unchanged.
      */
     tenantWeight?: Record<string, number> | undefined;
+    /**
+     * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+     * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+     * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+     * "*".
+     */
+    tenantMaxInFlight?: Record<string, number | string> | undefined;
+    /**
+     * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+     * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+     */
+    tenantRateLimit?: Record<string, number | string> | undefined;
+    /**
+     * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+     * tenant_rate_limit.
+     */
+    tenantBudget?: Record<string, number | string> | undefined;
+    /**
+     * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+     * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+     * period.
+     */
+    moreRateLimits?: string | undefined;
+    /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+    moreBudgets?: string | undefined;
+    /**
+     * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+     * none.
+     */
+    limit?: string | undefined;
 }
 export interface UpdateGroupRequest {
     /**
@@ -2440,7 +2615,7 @@ export interface UpdateGroupRequest {
     /**
      * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
      * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
-     * fields.
+     * fields, and "50/m,1000/d" also sets more_rate_limits.
      */
     rateLimit?: number | string | undefined;
     /**
@@ -2527,6 +2702,36 @@ export interface UpdateGroupRequest {
      * removes a tenant from the list. Tenants that are not in the map stay unchanged.
      */
     tenantWeight?: Record<string, number> | undefined;
+    /**
+     * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+     * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+     * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+     * "*".
+     */
+    tenantMaxInFlight?: Record<string, number | string> | undefined;
+    /**
+     * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+     * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+     */
+    tenantRateLimit?: Record<string, number | string> | undefined;
+    /**
+     * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+     * tenant_rate_limit.
+     */
+    tenantBudget?: Record<string, number | string> | undefined;
+    /**
+     * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+     * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+     * period.
+     */
+    moreRateLimits?: string | undefined;
+    /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+    moreBudgets?: string | undefined;
+    /**
+     * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+     * none.
+     */
+    limit?: string | undefined;
 }
 export interface ListGroupsRequest {
     /** Counts also requests each group's counts, for which all partitions are asked. */
@@ -2680,6 +2885,29 @@ export interface ListSchedulesRequest {
      * large.
      */
     limit?: number | undefined;
+}
+export interface CreateSharedLimitRequest {
+    name: string;
+    /**
+     * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+     * no limit.
+     */
+    rateLimit?: number | string | undefined;
+    /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+    budget?: number | string | undefined;
+    /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+    maxInFlight?: number | undefined;
+}
+export interface UpdateSharedLimitRequest {
+    /**
+     * RateLimit limits the delivered packets. It has up to four windows, as in "50/m,1000/d". "" and "0" mean
+     * no limit.
+     */
+    rateLimit?: number | string | undefined;
+    /** Budget limits the total cost of the delivered packets. It is written like rate_limit. */
+    budget?: number | string | undefined;
+    /** MaxInFlight limits the packets that the workers of all its groups hold together; 0 means no limit. */
+    maxInFlight?: number | undefined;
 }
 export interface ListWorkersRequest {
     /** Limit is the page size: at most 1,000; 0 means 100. */
@@ -2949,6 +3177,22 @@ export declare class Admin {
     listSchedules(request?: ListSchedulesRequest, options?: AdminOptions): Promise<ListSchedulesResponse>;
     /** GetSchedule returns one schedule. */
     getSchedule(name: string, options?: AdminOptions): Promise<Schedule>;
+    /**
+     * CreateSharedLimit creates a limit that applies to several groups together. A group uses it if its
+     * setting `limit` names it.
+     */
+    createSharedLimit(request: CreateSharedLimitRequest, options?: AdminOptions): Promise<CreateSharedLimitResponse>;
+    /**
+     * UpdateSharedLimit changes the settings that are present in the request. It returns once all groups of
+     * the limit use them.
+     */
+    updateSharedLimit(name: string, request?: UpdateSharedLimitRequest, options?: AdminOptions): Promise<UpdateSharedLimitResponse>;
+    /** DeleteSharedLimit deletes a shared limit. It is refused while a group uses the limit. */
+    deleteSharedLimit(name: string, options?: AdminOptions): Promise<DeleteSharedLimitResponse>;
+    /** ListSharedLimits returns the shared limits, sorted by name. */
+    listSharedLimits(options?: AdminOptions): Promise<ListSharedLimitsResponse>;
+    /** GetSharedLimit returns one shared limit. */
+    getSharedLimit(name: string, options?: AdminOptions): Promise<SharedLimit>;
     /** ListWorkers returns the workers of one group or of all groups, from all nodes. */
     listWorkers(request?: ListWorkersRequest, options?: AdminOptions): Promise<ListWorkersResponse>;
     /** ListGroupWorkers returns the workers of one group, from all nodes. */
