@@ -24,11 +24,10 @@ function routes(spec) {
   return Object.fromEntries(entries);
 }
 
-/** Returns a group's settings that have a flag. The others are part of these, or have a button of their own. */
-function settings(spec) {
-  return Object.entries(spec.components.schemas.CreateGroupBody.properties).flatMap(
-    ([name, { type, format, additionalProperties, "x-setting": x }]) =>
-      x?.flag ? { ...x, name, kind: format ?? String(type), values: additionalProperties?.type } : [],
+/** Returns the settings of a request body that have a flag. The others are part of these, or have a button of their own. */
+function settings(body) {
+  return Object.entries(body.properties).flatMap(([name, { type, format, additionalProperties, "x-setting": x }]) =>
+    x?.flag ? { ...x, name, kind: format ?? String(type), values: additionalProperties?.format ?? additionalProperties?.type } : [],
   );
 }
 
@@ -38,6 +37,8 @@ if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== digest) {
   mkdirSync(out, { recursive: true });
   writeFileSync(join(out, "schema.ts"), astToString(await generate(source, { silent: true, defaultNonNullable: false })));
   writeFileSync(join(out, "routes.ts"), `export const routes = ${JSON.stringify(routes(spec), null, 2)} as const;\n`);
-  writeFileSync(join(out, "settings.ts"), `export const described = ${JSON.stringify(settings(spec), null, 2)};\n`);
+  const { CreateGroupBody, CreateSharedLimitBody } = spec.components.schemas;
+  const described = { group: settings(CreateGroupBody), sharedLimit: settings(CreateSharedLimitBody) };
+  writeFileSync(join(out, "settings.ts"), `export const described = ${JSON.stringify(described, null, 2)};\n`);
   writeFileSync(stamp, digest);
 }

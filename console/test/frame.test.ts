@@ -119,7 +119,7 @@ test("the keyboard alone chooses a namespace, changes a limit and searches", asy
   const { keyboard } = page;
   await tabTo(page, page.getByRole("link", { name: "Access" }));
   await keyboard.press("Enter");
-  await tabTo(page, page.getByRole("link", { name: "Limits" }));
+  await tabTo(page, page.getByRole("link", { name: "Limits", exact: true }));
   await keyboard.press("Enter");
   await see(page, `Limits of ${node.namespace}`);
 

@@ -299,3 +299,73 @@ test("a hold is ended", async (t) => {
   assert.equal((await pull(node, "ci")).length, 1);
   await button(page, "End the hold").waitFor({ state: "detached" });
 });
+
+test("windows and tenants' limits are edited without losing any, also from a waiting repository", async (t) => {
+  const node = await production();
+  const tenant_rate_limit = { "*": "1/h,9/d", "Acme, Inc.": "0", gone: "5/h" };
+  for (const name of ["pasted", "ci"]) await createGroup(node, name, { rate_limit: "50/m,1000/d", fair_by: "owner", tenant_rate_limit });
+  const page = await open(t, node, "#/groups");
+  for (const name of ["pasted", "ci"]) {
+    await go(page, link("groups", name));
+    await see(page.getByRole("heading", { level: 1 }), name);
+    await see(page, "Also at most 1000/d.");
+    await see(page, "1/h,9/d for each tenant, with 2 exceptions");
+    await button(page, "Change limits").click();
+    const shown = (label: string) => dialogOf(page).getByLabel(label, { exact: true }).inputValue();
+    await fillIn(page, {
+      "Rate limit": (await shown("Rate limit")).replace("50/m", "60/m"),
+      "Tenant rate limit": (await shown("Tenant rate limit")).replace("gone=5/h", "new=7/m,70/h"),
+      "Tenant max in flight": "2",
+    });
+    await assertAccessible(page);
+    await (name === "pasted" ? runShown(page, node) : confirm(page, "Save"));
+    const group = await groupOf(node, name);
+    assert.deepEqual([group.rate_limit, group.more_rate_limits, group.tenant_max_in_flight], [60, "1000/d", { "*": "2" }]);
+    assert.deepEqual(group.tenant_rate_limit, { "*": "1/h,9/d", "Acme, Inc.": "0", new: "7/m,70/h" });
+  }
+
+  await fill(node, 2, () => ({ repo_id: "small/api", text: "x" }));
+  t.after(node.spawn("work", "--group", "ci", "--", "true"));
+  await go(page, link("repos", "small/api", { group: "ci" }));
+  await see(page, /enant "small": its rate limit of 1\/h is used up/);
+  await button(page, "Change the setting").click();
+  await fillIn(page, { "Tenant rate limit": "" });
+  await confirm(page, "Save");
+  assert.equal((await groupOf(node, "ci")).tenant_rate_limit, undefined);
+});
+
+test("a shared limit is created, delays a group, and is changed and deleted", async (t) => {
+  const node = await production();
+  await createGroup(node, "ci");
+  const page = await open(t, node, "#/access?tab=shared");
+  await button(page, "New shared limit").click();
+  await fillIn(page, { Name: "provider", "Rate limit": "50/m,1/d", Budget: "40k/m" });
+  await confirm(page, "Create");
+  await see(row(page, "provider"), "50/m,1/d");
+
+  await go(page, "#/groups/ci");
+  await button(page, "Change limits").click();
+  await fillIn(page, { "Shared limit": "provider" });
+  await confirm(page, "Save");
+  await fill(node, 2, () => ({ repo_id: "api", text: "x" }));
+  t.after(node.spawn("work", "--group", "ci", "--", "true"));
+  await see(page, "packets wait at the shared rate limit");
+  await go(page, "#/repos/api?group=ci");
+  await linkTo(page, "Show the shared limits").click();
+  await linkTo(page, /^ci$/).waitFor();
+  await assertAccessible(page);
+
+  await button(page, "Change provider").click();
+  await fillIn(page, { Budget: "", "Max in flight": "3" });
+  await node.paste(await shownCommand(page));
+  await confirm(page, "Save");
+  const limit = await node.api<Schemas["SharedLimit"]>("GET", "/v1/limits/provider");
+  assert.deepEqual([limit.rate_limit, limit.budget ?? "", limit.max_in_flight], ["50/m,1/d", "", 3]);
+
+  await button(page, "Delete provider").click();
+  await button(dialogOf(page), "Delete").click();
+  await see(dialogOf(page).getByRole("alert"), /still use this limit \(ci\)/);
+  await node.api("POST", groupPath("ci"), { limit: "" });
+  await confirm(page, "Delete");
+  await see(page, "No shared limits yet");
+});

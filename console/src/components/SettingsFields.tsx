@@ -1,6 +1,7 @@
 import { sentence } from "../lib/format";
 import { textOf, type Setting, type Texts } from "../lib/settings";
 import { CheckField, SelectField, TextField } from "./Fields";
+import { Text } from "./Text";
 
 interface Props {
   settings: Setting[];
@@ -21,8 +22,24 @@ export function SettingsFields({ settings, answer, texts, onChange }: Props) {
         if (setting.kind === "boolean")
           return <CheckField {...field} value={field.value === "true"} onChange={(on) => set(on ? "true" : "")} />;
         if (setting.choices) return <SelectField {...field} options={before ? setting.choices : [["", "default"], ...setting.choices]} />;
+        if (setting.default_key) return <TextField {...field} rows={3} hint={`${field.hint} Write one entry on each line.`} />;
         return <TextField {...field} />;
       })}
     </div>
+  );
+}
+
+/** Shows a setting's value as it is written in its form field. */
+export function SettingValue({ setting, answer, none = "–" }: { setting: Setting; answer: object; none?: string }) {
+  const text = textOf(setting, answer);
+  if (!text) return <span class="muted">{none}</span>;
+  return (
+    <>
+      {(setting.default_key ? text.split("\n") : [text]).map((line) => (
+        <div>
+          <Text mono>{line}</Text>
+        </div>
+      ))}
+    </>
   );
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changesOf, groupSettings, textOf } from "./settings";
+import { changesOf, groupSettings, sharedLimitSettings, textOf } from "./settings";
 
 test("only the changed weights are sent, as numbers, and a removed weight is 0", () => {
   const group = { tenant_weight: { "Acme, Inc.": 3, "a=b,c": 4, gone: 2, raised: 5 } };
@@ -13,4 +13,35 @@ test("only the changed weights are sent, as numbers, and a removed weight is 0",
   });
   // The node must refuse a missing weight. As the number 0, it would remove the entry.
   assert.deepEqual(change("Acme, Inc.=3,a=b,c=4,gone=2,raised=").body, { tenant_weight: { raised: "" } });
+});
+
+const named = (name: string, settings = groupSettings) => settings.find((setting) => setting.name === name)!;
+
+test("a rate's field has all its windows, and is sent only if it was edited", () => {
+  const group = { rate_limit: 50, rate_period: "1m0s", more_rate_limits: "1000/d", budget: 9, budget_period: "24h0m0s", more_budgets: "" };
+  assert.equal(textOf(named("rate_limit"), group), "50/m,1000/d");
+  assert.equal(textOf(named("budget"), group), "9/d");
+  assert.equal(textOf(named("rate_limit", sharedLimitSettings), { rate_limit: "50/m,1000/d" }), "50/m,1000/d");
+  assert.deepEqual(changesOf(groupSettings, group, { rate_limit: "50/m,1000/d", lease: "9s" }, 0).body, { lease: "9s" });
+  assert.deepEqual(changesOf(groupSettings, group, { rate_limit: "60/m,1000/d" }, 0).body, { rate_limit: "60/m,1000/d" });
+});
+
+test("tenants' limits have one entry on each line, and a removed entry is empty", () => {
+  const group = { tenant_budget: { "7": "0", "*": "100/h,1000/d", "Acme, Inc.": "5/m", "a\n=b ": "1/s" } };
+  const before = textOf(named("tenant_budget"), group);
+  assert.equal(before, '*=100/h,1000/d\n7=0\n"Acme, Inc."=5/m\n"a\\n=b "=1/s');
+  const change = (text: string) => changesOf(groupSettings, group, { tenant_budget: text }, 0);
+  assert.deepEqual(change(`${before.replace("7=0", "")}\n new = 0 `), {
+    body: { tenant_budget: { "7": "", new: "0" } },
+    flags: { "tenant-budget": ["7=", "new=0"] },
+  });
+  assert.deepEqual(change("").body, { tenant_budget: { "*": "", "7": "", "Acme, Inc.": "", "a\n=b ": "" } });
+});
+
+test("a mistake in tenants' limits neither drops a window nor invents a tenant", () => {
+  const sent = (text: string) => changesOf(groupSettings, {}, { tenant_rate_limit: text }, 0).body.tenant_rate_limit;
+  assert.deepEqual(sent("100/h\n1000/d"), { "*": "100/h, 1000/d" });
+  assert.deepEqual(sent("a=1,b=2"), { a: "1,b=2" });
+  assert.deepEqual(sent("2,b=5"), { "*": "2,b=5" });
+  assert.deepEqual(sent('"\\q"=5'), { "*": '"\\q"=5' });
 });

@@ -10,36 +10,70 @@ export interface Setting {
   help: string;
   /** The OpenAPI format of the setting, or its type if it has no format. */
   kind: string;
-  /** If the setting is a map, this is the OpenAPI type of its values. Strings are durations. */
+  /** If the setting is a map, this is the OpenAPI format or type of its values. */
   values?: string;
   choices?: string[];
   /** True if the setting cannot be changed after creation. */
   fixed?: boolean;
   /** If this setting is a rate, `period` names the setting that holds the rate's period. */
   period?: string;
+  /** If this setting is a rate, `more` names the setting that holds the rate's further windows. */
+  more?: string;
+  /** If this setting is a map of limits, this is the key of a value that is written without a key. Its text has one entry on each line. */
+  default_key?: string;
 }
 
 /** Maps the name of a setting to the text in its form field. */
 export type Texts = Record<string, string>;
 
-export const groupSettings: Setting[] = described.map((setting) => {
-  const words = setting.name.replaceAll("_", " ").replace("ttl", "TTL");
+/** Replaces the help texts that only make sense on the command line. */
+const formHelp: Record<string, string> = {
+  limit: "also keep to the shared limit with this name, together with its other groups",
+  tenant_max_in_flight:
+    "let the workers hold at most this many packets of a tenant: *=2 is for each tenant, and acme=10 is an exception; 0: no limit",
+  tenant_rate_limit:
+    "deliver at most this many packets of a tenant: *=100/h,1000/d is for each tenant, and acme=500/h is an exception; 0: no limit",
+  tenant_budget: "deliver packets of at most this cost for a tenant: *=1M/d is for each tenant, and acme=5M/d is an exception; 0: no limit",
+};
+
+function forForm(setting: Omit<Setting, "label">): Setting {
+  const words = setting.name === "limit" ? "shared limit" : setting.name.replaceAll("_", " ").replace("ttl", "TTL");
   const help = setting.help.replace("`DURATION`", "this duration").replace("`NAME` of the", "the").replaceAll("`", "");
-  return { ...setting, label: words[0]!.toUpperCase() + words.slice(1), help };
-});
+  return { ...setting, label: words[0]!.toUpperCase() + words.slice(1), help: formHelp[setting.name] ?? help };
+}
+
+export const groupSettings = described.group.map(forForm);
+export const sharedLimitSettings = described.sharedLimit.map(forForm);
 
 /** Drops trailing zero units: "1h0m0s" becomes "1h". */
 function shortDuration(text: string): string {
   return text.replace(/(?<=[hm])0s$/, "").replace(/(?<=h)0m$/, "");
 }
 
+/** Formats the period of a rate: "1m0s" becomes "m". */
+function shortPeriod(text = "1s"): string {
+  return shortDuration(text)
+    .replace(/^1(?=[smh]$)/, "")
+    .replace(/^24h$/, "d");
+}
+
+/** Writes one KEY=VALUE on each line, starting with the default key. A key that `entriesOf` could misread is quoted as in JSON. */
+function linesOf(entries: Record<string, string>, defaultKey: string): string {
+  return Object.entries(entries)
+    .toSorted(([a], [b]) => Number(b === defaultKey) - Number(a === defaultKey))
+    .map(([key, value]) => `${/^\s|\s$|[,="\r\n]/.test(key) ? JSON.stringify(key) : key}=${value}`)
+    .join("\n");
+}
+
 /** Reads a setting's value from the node's answer, and returns it as text. Returns "" if the setting has no value. */
-export function textOf({ name, kind, period = "" }: Setting, answer: object): string {
+export function textOf({ name, kind, period, more = "", default_key }: Setting, answer: object): string {
   const values = answer as Record<string, string | undefined>;
   const value: unknown = values[name];
   if (!value || value === "0s" || value === "0%") return "";
   if (name === "variant") return `${values.variant!}=${values.variant_share ?? "0%"}`;
-  if (kind === "rate") return `${values[name]!}/${shortDuration(values[period] ?? "1s").replace(/^1(?=[smh]$)/, "")}`;
+  // The text must have all windows, because a request that sets a rate replaces all of them.
+  if (period) return [`${values[name]!}/${shortPeriod(values[period])}`, values[more]].filter(Boolean).join(",");
+  if (default_key) return linesOf(value as Record<string, string>, default_key);
   if (kind === "go-duration") return shortDuration(values[name]!);
   if (kind === "object")
     return Object.entries(value as Record<string, string | number>)
@@ -75,9 +109,24 @@ function pairsOf(text: string): Map<string, string> {
   return new Map(pairs.map(splitPair).map(([key, value]) => [key.trim(), value.trim()]));
 }
 
+const entryLine = /^(?:("(?:[^"\\\p{Cc}]|[\x7f-\x9f]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*")\s*=|([^,="]*)=)?(.*)$/su;
+
+/**
+ * Reads one [KEY=]VALUE from each line. Lines with the same key are the windows of one limit.
+ * If a line has several entries, the later ones stay in the value, so that the node refuses them.
+ */
+function entriesOf(text: string, defaultKey: string): Map<string, string> {
+  const entries = new Map<string, string>();
+  for (const line of text.split("\n").filter((line) => line.trim())) {
+    const [, quoted, plain = defaultKey, value = ""] = entryLine.exec(line.trim())!;
+    const key = quoted ? (JSON.parse(quoted) as string) : plain.trim();
+    entries.set(key, [entries.get(key), value.trim()].filter(Boolean).join(", "));
+  }
+  return entries;
+}
+
 /** Returns the entries of a map that an edit has changed. A removed entry gets the value `zero`. */
-function changedPairs(before: string, after: string, zero: string): [string, string][] {
-  const [old, now] = [pairsOf(before), pairsOf(after)];
+function changedPairs(old: Map<string, string>, now: Map<string, string>, zero: string): [string, string][] {
   const removed = [...old.keys()].filter((key) => !now.has(key)).map((key): [string, string] => [key, zero]);
   return [...removed, ...[...now].filter(([key, value]) => old.get(key) !== value)];
 }
@@ -87,7 +136,7 @@ export function changesOf(settings: Setting[], answer: object, texts: Texts, now
   const body: Record<string, unknown> = {};
   const flags: NonNullable<Command["flags"]> = {};
   for (const setting of settings) {
-    const { name, flag, kind } = setting;
+    const { name, flag, kind, default_key } = setting;
     const before = textOf(setting, answer);
     if ((texts[name]?.trim() ?? before) === before) continue;
     const text = texts[name]!.trim() || (zeros[kind] ?? "");
@@ -96,7 +145,9 @@ export function changesOf(settings: Setting[], answer: object, texts: Texts, now
     else if (kind === "array") body[name] = list(text);
     else if (kind === "object") {
       const numeric = setting.values === "integer";
-      const pairs = changedPairs(before, text, numeric ? "0" : "0s");
+      const pairs = default_key
+        ? changedPairs(entriesOf(before, default_key), entriesOf(text, default_key), "")
+        : changedPairs(pairsOf(before), pairsOf(text), numeric ? "0" : "0s");
       body[name] = Object.fromEntries(pairs.map(([key, value]) => [key, numeric && /^\d+$/.test(value) ? Number(value) : value]));
       flags[flag] = pairs.map((pair) => pair.join("="));
     } else if (zeros[kind] === "0" && /^\d+$/.test(text)) body[name] = Number(text);

@@ -9,11 +9,13 @@ import { Keys } from "./Keys";
 import { LimitsTab } from "./LimitsTab";
 import { Namespaces } from "./Namespaces";
 import { Schedules } from "./Schedules";
+import { SharedLimits } from "./SharedLimits";
 
 export function AccessPage(params: Params<typeof accessRoute>) {
   const tabs = [
     { tab: "namespaces", label: "Namespaces", View: Namespaces, allowed: can("ListNamespaces") },
     { tab: "limits", label: "Limits", View: LimitsTab, allowed: can("GetNamespace") },
+    { tab: "shared", label: "Shared limits", View: SharedLimits, allowed: can("ListSharedLimits") },
     // If keys are optional, a viewer without a key may read the audit log. Also show that viewer the Keys tab, which explains the sign-in.
     { tab: "keys", label: "Keys", View: Keys, allowed: can("ListKeys") || can("ListAudit") },
     { tab: "schedules", label: "Schedules", View: Schedules, allowed: can("ListSchedules") },

@@ -1,18 +1,19 @@
 import { useMemo } from "preact/hooks";
 import { ActionButton } from "../../components/Action";
 import { Chart } from "../../components/Chart";
-import { Fact, Facts, Figure, Figures, Meter } from "../../components/Figures";
+import { Figure, Figures } from "../../components/Figures";
 import { Card } from "../../components/Page";
 import { Empty, Notice } from "../../components/States";
 import { Table } from "../../components/Table";
 import { Text } from "../../components/Text";
 import { Time } from "../../components/Time";
-import { compact, count, duration, parseDuration, percent, rate, sentence } from "../../lib/format";
+import { compact, count, duration, percent, rate, sentence } from "../../lib/format";
 import type { Group, GroupHistory } from "../../services/groups";
 import { can } from "../../services/session";
 import { Activity } from "./Activity";
 import { Age, atLeast, DeadCount, known } from "./Counts";
 import { curvesOf, waitingOf } from "./flow";
+import { Limits } from "./Limits";
 import { SettingsDialog } from "./SettingsForm";
 import { Stuck } from "./Stuck";
 
@@ -122,39 +123,6 @@ function Charts({ history }: { history: GroupHistory }) {
         )}
       </Card>
     </>
-  );
-}
-
-function Limits({ group }: { group: Group }) {
-  const { counts, flow, partial } = group;
-  const per = (period: string | undefined) => ` in ${duration(parseDuration(period) || 1000)}`;
-  const limits = [
-    { name: "rate_limit", label: "Rate limit", limit: group.rate_limit, used: flow?.rates && flow.rate_used, unit: per(group.rate_period) },
-    { name: "budget", label: "Budget", limit: group.budget, used: flow?.rates && flow.budget_used, unit: per(group.budget_period) },
-    { name: "max_in_flight", label: "In flight", limit: group.max_in_flight, used: counts?.in_flight, unit: "" },
-  ];
-  const change = (
-    <ActionButton allowed={can("UpdateGroup")} dialog={() => <SettingsDialog name={group.name} only={limits.map(({ name }) => name)} />}>
-      Change limits
-    </ActionButton>
-  );
-  return (
-    <Card title="Limits" hint="What all workers together have used." actions={change}>
-      <Facts>
-        {limits.map(({ name, label, limit, used, unit }) => (
-          <Fact label={label}>
-            {limit ? (
-              <Meter share={Number(used ?? 0) / limit} tone={counts?.limited_by === name ? "warning" : "info"}>
-                {atLeast(used, count, partial)} of {count(limit) + unit}
-                {counts?.limited_by === name && ", packets wait"}
-              </Meter>
-            ) : (
-              <span class="muted">no limit</span>
-            )}
-          </Fact>
-        ))}
-      </Facts>
-    </Card>
   );
 }
 

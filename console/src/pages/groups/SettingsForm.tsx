@@ -5,12 +5,12 @@ import { useOnce } from "../../api/usePoll";
 import { ActionButton, ActionDialog } from "../../components/Action";
 import { TextField } from "../../components/Fields";
 import { Card } from "../../components/Page";
-import { SettingsFields } from "../../components/SettingsFields";
+import { SettingsFields, SettingValue } from "../../components/SettingsFields";
 import { Loaded } from "../../components/States";
 import { Table } from "../../components/Table";
 import { Text } from "../../components/Text";
 import { sentence } from "../../lib/format";
-import { changesOf, groupSettings, textOf, type Setting, type Texts } from "../../lib/settings";
+import { changesOf, groupSettings, type Setting, type Texts } from "../../lib/settings";
 import type { Group } from "../../services/groups";
 import { can } from "../../services/session";
 
@@ -28,11 +28,7 @@ export function SettingsCard({ group }: { group: Group }) {
         rowKey={(setting) => setting.name}
         columns={[
           { title: "Setting", kind: "name", cell: (setting) => setting.label },
-          {
-            title: "Value",
-            kind: "name",
-            cell: (s) => (textOf(s, group) ? <Text mono>{textOf(s, group)}</Text> : <span class="muted">–</span>),
-          },
+          { title: "Value", kind: "name", cell: (setting) => <SettingValue setting={setting} answer={group} /> },
           { title: "Meaning", kind: "prose", cell: (setting) => <span class="muted">{sentence(setting.help)}</span> },
         ]}
       />

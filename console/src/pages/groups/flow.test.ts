@@ -8,6 +8,7 @@ test("the outlook says when a group has caught up, or what keeps it from that", 
   assert.equal(detail({ state: "catching_up", catch_up: "199.2s" }, {}), "caught up in 3 min 20 s");
   assert.equal(detail({ state: "falling_behind", rates: { growth: 12 } }, {}), "grows by 12/s");
   assert.equal(detail({ state: "falling_behind" }, { limited_by: "budget" }), "at its budget");
+  assert.equal(detail({ state: "falling_behind" }, { limited_by: "shared_budget" }), "at the shared budget");
   assert.equal(detail({ state: "stalled" }, { workers: 0 }), "no worker");
 });
 

@@ -15,6 +15,9 @@ const limits: Record<string, string> = {
   rate_limit: "at its rate limit",
   budget: "at its budget",
   max_in_flight: "at its limit in flight",
+  shared_rate_limit: "at the shared rate limit",
+  shared_budget: "at the shared budget",
+  shared_max_in_flight: "at the shared limit in flight",
 };
 
 /** Returns the number of waiting packets. This includes the packets that wait for a retry, which the API reports as delayed. */
@@ -22,10 +25,15 @@ export function waitingOf({ counts }: Group): number | undefined {
   return counts && Number(counts.waiting) + Number(counts.backing_off ?? 0);
 }
 
+/** Describes the limit or hold that delays the group's packets. It returns undefined if there is none. */
+export function limitInWords(counts: Group["counts"]): string | undefined {
+  return limits[counts?.limited_by ?? ""];
+}
+
 export function outlookOf({ flow, counts, paused, partial }: Group): Outlook {
   const retries = Number(counts?.backing_off ?? 0);
   const failing = retries > Number(counts?.waiting) ? `${plural(retries, "packet waits", "packets wait")} for a retry` : undefined;
-  const obstacle = counts?.workers === 0 ? "no worker" : (limits[counts?.limited_by ?? ""] ?? failing);
+  const obstacle = counts?.workers === 0 ? "no worker" : (limitInWords(counts) ?? failing);
   if (paused) return { tone: "neutral", title: "Paused", detail: "" };
   if (partial) return { tone: "warning", title: "Unknown", detail: "some partitions do not answer" };
   if (counts?.held_until) return { tone: "warning", title: "Held", detail: "by a worker" };

@@ -5,6 +5,7 @@ import { Copyable } from "../../components/Copy";
 import { Text } from "../../components/Text";
 import { Time } from "../../components/Time";
 import { sentence } from "../../lib/format";
+import { accessRoute } from "../../routes/access";
 import { deadRoute } from "../../routes/dead";
 import { groupRoute } from "../../routes/groups";
 import type { GroupCursor } from "../../services/repositories";
@@ -12,7 +13,7 @@ import { can } from "../../services/session";
 import { DeadButton } from "../dead/DeadActions";
 import { DeleteGroupDialog, PauseDialog } from "../groups/GroupActions";
 import { SettingsDialog } from "../groups/SettingsForm";
-import { causeOf, reasonOf, remediesOf, type Remedy } from "./causes";
+import { causeOf, reasonOf, remediesOf, withOwnerOfLimit, type Remedy } from "./causes";
 import { PromoteDialog, RetryDialog } from "./LaneActions";
 import { CancelDialog } from "./PacketActions";
 
@@ -33,7 +34,7 @@ const timeWords: Record<string, [string, string]> = {
 /** Explains why a group's packets are moving or waiting, and offers remedies. */
 export function Why({ repo, cursor, next }: Props) {
   const { status } = cursor;
-  const cause = causeOf(reasonOf(cursor, nodeNow()));
+  const cause = withOwnerOfLimit(causeOf(reasonOf(cursor, nodeNow())), status?.remedy);
   const remedies = remediesOf(cause, cursor);
   const [began, ends] = timeWords[status?.reason ?? ""] ?? ["began", "ends"];
   return (
@@ -104,6 +105,8 @@ function RemedyButton({ repo, cursor, next, remedy, settings, look }: Props & { 
       return action(can("ResumeGroup"), "Resume the group", <PauseDialog group={group} resume />);
     case "settings":
       return action(can("UpdateGroup"), "Change the setting", <SettingsDialog name={group} only={settings} />);
+    case "shared":
+      return link(can("ListSharedLimits"), "Show the shared limits", accessRoute.link({ tab: "shared" }));
     case "delete":
       return action(can("DeleteGroup"), "Delete the group", <DeleteGroupDialog group={group} />);
     case "letters":

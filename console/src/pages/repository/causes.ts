@@ -3,7 +3,19 @@ import type { Tone } from "../../components/Figures";
 import type { GroupCursor, LanePacket } from "../../services/repositories";
 
 export type Remedy =
-  "redrive" | "discard" | "letters" | "cancel" | "retry" | "promote" | "resume" | "end_hold" | "settings" | "workers" | "start" | "delete";
+  | "redrive"
+  | "discard"
+  | "letters"
+  | "cancel"
+  | "retry"
+  | "promote"
+  | "resume"
+  | "end_hold"
+  | "settings"
+  | "shared"
+  | "workers"
+  | "start"
+  | "delete";
 
 export interface Cause {
   tone: Tone;
@@ -95,6 +107,17 @@ const causes = new Map<string, Cause>(
 /** Returns the description of a reason. If the reason is unknown, for example because the node is newer, its name is shown instead. */
 export function causeOf(reason: string): Cause {
   return causes.get(reason) ?? { tone: "neutral", label: reason.replaceAll("_", " ") };
+}
+
+/**
+ * Points a cause to the limit that is exhausted. The limits of a group, of a tenant and of a shared limit have the same reasons,
+ * so only the command that the node suggests tells them apart.
+ */
+export function withOwnerOfLimit(cause: Cause, command = ""): Cause {
+  if (!cause.settings) return cause;
+  if (command.startsWith("limit set ")) return { ...cause, remedies: ["shared"] };
+  const flag = / --(tenant-(?:rate-limit|budget|max-in-flight)) /.exec(command)?.[1];
+  return flag ? { ...cause, settings: [flag.replaceAll("-", "_")] } : cause;
 }
 
 /** Returns the remedies to offer for a cause. A failing packet can be retried only during its back-off, not during an attempt. */

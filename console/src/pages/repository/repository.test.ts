@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { GroupCursor } from "../../services/repositories";
-import { causeOf, mostUrgent, reasonOf, remediesOf } from "./causes";
+import { causeOf, mostUrgent, reasonOf, remediesOf, withOwnerOfLimit } from "./causes";
 import { noOutput, readOutput, type Output } from "./output";
 import { traceLink } from "./trace";
 
@@ -92,4 +92,11 @@ test("output is the same wherever the stream is divided, or breaks off and is co
 test("an interruption is an error with the node's words", async () => {
   const event = 'event: interrupted\ndata: {"code":"NOT_FOUND","message":"the group was deleted"}\n\n';
   await assert.rejects(read([Buffer.from(event)], noOutput), { code: "NOT_FOUND", message: "the group was deleted" });
+});
+
+test("a limit's remedy leads to the group, tenant or shared limit that is exhausted", () => {
+  const budget = (command: string) => withOwnerOfLimit(causeOf("budget"), command);
+  assert.deepEqual(budget("group set ci --budget 80/m").settings, ["budget"]);
+  assert.deepEqual(budget("group set ci --tenant-budget acme=80/m").settings, ["tenant_budget"]);
+  assert.deepEqual(budget("limit set provider --budget 80/m").remedies, ["shared"]);
 });

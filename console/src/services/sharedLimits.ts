@@ -1,0 +1,21 @@
+import { call, type Body, type Schemas } from "../api/call";
+
+export type SharedLimit = Schemas["SharedLimit"];
+
+/** Returns all shared limits of the namespace, which has at most 100. */
+export function listSharedLimits(signal: AbortSignal) {
+  return call("ListSharedLimits", { signal });
+}
+
+export function createSharedLimit(body: Body<"CreateSharedLimit">) {
+  return call("CreateSharedLimit", { body });
+}
+
+/** Changes only the settings that `body` contains. */
+export function updateSharedLimit(name: string, body: Body<"UpdateSharedLimit">) {
+  return call("UpdateSharedLimit", { path: { name }, body });
+}
+
+export function deleteSharedLimit(name: string) {
+  return call("DeleteSharedLimit", { path: { name } });
+}
