@@ -7506,7 +7506,8 @@ type GroupCounts struct {
 	Counting bool `protobuf:"varint,7,opt,name=counting,proto3" json:"counting,omitempty"`
 	// OpenBreakers counts the workers that pause because their circuit breaker is open.
 	OpenBreakers uint32 `protobuf:"varint,8,opt,name=open_breakers,json=openBreakers,proto3" json:"open_breakers,omitempty"`
-	// LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or max_in_flight.
+	// LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or max_in_flight. A shared
+	// limit has the prefix shared_. The limits of tenants are not reported here.
 	LimitedBy string `protobuf:"bytes,9,opt,name=limited_by,json=limitedBy,proto3" json:"limited_by,omitempty"`
 	// HeldUntil is the end of a hold of the whole group: see Settlement.hold_group.
 	HeldUntil *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=held_until,json=heldUntil,proto3" json:"held_until,omitempty"`
@@ -7649,7 +7650,7 @@ type GroupFlow struct {
 	// Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's leader was
 	// missing, did not answer, or ran an older version.
 	Rates *GroupRates `protobuf:"bytes,3,opt,name=rates,proto3" json:"rates,omitempty"`
-	// RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit is not set,
+	// RateUsed and budget_used are the packets and the cost used in the shortest window of the group's own limits. Each is 0 if its limit is not set,
 	// or if the field `rates` is absent.
 	RateUsed   uint64 `protobuf:"varint,4,opt,name=rate_used,json=rateUsed,proto3" json:"rate_used,omitempty"`
 	BudgetUsed uint64 `protobuf:"varint,5,opt,name=budget_used,json=budgetUsed,proto3" json:"budget_used,omitempty"`

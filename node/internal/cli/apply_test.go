@@ -84,6 +84,7 @@ func TestApplyLimits(t *testing.T) {
 	cli(t, "namespaces:\n  team:\n"+group, "apply", "-f", "-").says(t, exitUsage, "there is no shared limit provider")
 	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "create limit team/provider", "budget: 40000/m,1000000/d", "3 created")
 	cli(t, limits+group, "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "", "group", "set", "ci", "--tenant-rate-limit", "100/h,acme=5/h").says(t, exitUsage, "repeat the flag")
 	cli(t, "", "limit", "list", "--namespace", "team").says(t, exitOK, "50/m,1000/d", "ci")
 	cli(t, "", "limit", "set", "provider", "--budget", "5/m", "--namespace", "team").says(t, exitOK, "50/m,1000/d", "5/m")
 	cli(t, "", "group", "set", "ci", "--namespace", "team", "--tenant-rate-limit", "acme=", "--tenant-rate-limit", "paid=9/m,99/h", "--budget", "40000/m").

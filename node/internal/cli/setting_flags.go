@@ -120,14 +120,15 @@ func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Messag
 	}
 }
 
-// readEntries reads the values of a flag of the form [KEY=]VALUE. A value may contain commas, and a key may contain anything.
+// readEntries reads the values of a flag of the form [KEY=]VALUE. A value may contain commas, so a list of entries is refused.
 func readEntries(list []string, s setting.Setting, m protoreflect.Message) error {
 	for _, text := range list {
 		key, value := s.DefaultKey(), text
 		if at := strings.LastIndex(text, "="); at >= 0 {
 			key, value = text[:at], text[at+1:]
 		}
-		if strings.Contains(key, "=") && strings.Contains(key, ",") {
+		first, _, isList := strings.Cut(key, ",")
+		if _, notValue := apijson.ParseWindows(first); isList && (notValue == nil || strings.Contains(key, "=")) {
 			return fmt.Errorf("%q: want one entry: repeat the flag for each", text)
 		}
 		m.Mutable(s.Field).Map().Set(protoreflect.ValueOfString(key).MapKey(), protoreflect.ValueOfString(value))

@@ -572,7 +572,8 @@ class GroupCounts(TypedDict):
     """Counting is true while a new start, a seek or a purge has not reached all repositories, so the numbers
     may still change."""
     limited_by: NotRequired[str]
-    """LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or max_in_flight."""
+    """LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or max_in_flight.
+    A shared limit has the prefix shared_. The limits of tenants are not reported here."""
     held_until: NotRequired[datetime]
     """HeldUntil is the end of a hold of the whole group: see Settlement.hold_group."""
     debounced: NotRequired[int]
@@ -598,11 +599,11 @@ class GroupFlow(TypedDict):
     """Rates is absent for some seconds after a start. It is also absent if, for a minute, some partition's
     leader was missing, did not answer, or ran an older version."""
     rate_used: int
-    """RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
-    is not set, or if the field `rates` is absent."""
+    """RateUsed and budget_used are the packets and the cost used in the shortest window of the group's own
+    limits. Each is 0 if its limit is not set, or if the field `rates` is absent."""
     budget_used: int
-    """RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
-    is not set, or if the field `rates` is absent."""
+    """RateUsed and budget_used are the packets and the cost used in the shortest window of the group's own
+    limits. Each is 0 if its limit is not set, or if the field `rates` is absent."""
     variants: NotRequired[list[VariantFlow]]
     """Variants is set if the group has a variant. The first element describes the stable workers, and the
     second the variant."""

@@ -694,7 +694,7 @@ export interface GroupCounts {
   counting?: boolean;
   /**
    * LimitedBy names the limit that currently delays ready packets: held, rate_limit, budget or
-   * max_in_flight.
+   * max_in_flight. A shared limit has the prefix shared_. The limits of tenants are not reported here.
    */
   limitedBy?: string;
   /** HeldUntil is the end of a hold of the whole group: see Settlement.hold_group. */
@@ -732,13 +732,13 @@ export interface GroupFlow {
    */
   rates?: GroupRates;
   /**
-   * RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
-   * is not set, or if the field `rates` is absent.
+   * RateUsed and budget_used are the packets and the cost used in the shortest window of the group's own
+   * limits. Each is 0 if its limit is not set, or if the field `rates` is absent.
    */
   rateUsed: number;
   /**
-   * RateUsed and budget_used are the packets and the cost used in the current period. Each is 0 if its limit
-   * is not set, or if the field `rates` is absent.
+   * RateUsed and budget_used are the packets and the cost used in the shortest window of the group's own
+   * limits. Each is 0 if its limit is not set, or if the field `rates` is absent.
    */
   budgetUsed: number;
   /**
