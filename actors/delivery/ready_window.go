@@ -43,7 +43,7 @@ func (w *readyWindow) addPage(lanes []repository.LaneEvent) (added []repository.
 	added = lanes[:0]
 	for i := range lanes {
 		e := &lanes[i]
-		if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); (w.IsParked(e.Tenant) || !w.routeToVariant(e.Repo, e.Priority)) && w.Fill(e) {
+		if e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant); !w.divertsReady(e, e.Priority) && w.Fill(e) {
 			added = append(added, *e)
 		}
 	}
@@ -112,10 +112,20 @@ func (w *readyWindow) Add(e repository.LaneEvent, nowMs int64) (grown bool) {
 		priority = repository.PriorityHigh
 	}
 	e.Tenant = w.fairness.TenantOf(e.Repo, e.Tenant)
-	if e.ReadyMs <= nowMs && !w.IsParked(e.Tenant) && w.routeToVariant(e.Repo, priority) {
+	if e.ReadyMs <= nowMs && w.divertsReady(&e, priority) {
 		return false
 	}
 	return w.ReadyWindow.Add(&e, nowMs)
+}
+
+// divertsReady queues a ready lane for the variant's workers if it belongs to them, and reports whether it did. A
+// parked tenant's lane always waits in the window, and the gate learns of its priority.
+func (w *readyWindow) divertsReady(e *repository.LaneEvent, priority repository.Priority) bool {
+	if w.IsParked(e.Tenant) {
+		w.g.gate.raisePriority(e.Tenant, w, e.Priority)
+		return false
+	}
+	return w.routeToVariant(e.Repo, priority)
 }
 
 // Put is lease.ReadyWindow.Put, unless the lane is the variant's.

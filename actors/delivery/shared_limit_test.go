@@ -2,12 +2,14 @@ package delivery
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -102,5 +104,27 @@ func TestHoldStopsAllGroupsOfALimit(t *testing.T) {
 		d.fill(40, 1)
 		testkit.Equal(t, "the other group's packets during the hold", len(h.workFor(9*time.Second)), 0)
 		testkit.Equal(t, "afterwards", len(h.workFor(9*time.Second)), 40)
+	})
+}
+
+func TestTenantsWithOnePacketInFlightGetTheirPartOfASharedLimit(t *testing.T) {
+	withSharedLimit(t, rates(repository.Limit{Most: 4}), func(t *testing.T, d *deliveryHarness, g, h *testWorker) {
+		d.update(tenantLimit("*", repository.ResourceSlots, 1, 0))
+		d.sendEach(150, 1, wire.PacketFields{RepoID: "a/"})
+		d.sendEach(150, 1, wire.PacketFields{RepoID: "b/"})
+		var other sync.WaitGroup
+		other.Go(func() { h.workFor(time.Minute) })
+		got := ""
+		for end := time.Now().Add(time.Minute); time.Now().Before(end); {
+			held := g.Take(100, nil)
+			<-time.After(200 * time.Millisecond)
+			g.settle(dones(held)...)
+			for _, x := range held {
+				got += x.Repo[:1]
+			}
+		}
+		if other.Wait(); min(strings.Count(got, "a"), strings.Count(got, "b")) < 30 {
+			t.Errorf("of about 230 packets, the group got %s", got)
+		}
 	})
 }

@@ -23,7 +23,7 @@ import (
 //  3. A grant that fits is proposed. Its claim counts until the grant is applied, and the tally has taken over.
 //  4. Any other grant fails. Its lane goes back, and the window parks the tenant. One claim stays for that partition.
 //  5. Later rounds check the waiting claim. Once it fits, the window shows the tenant's lanes again. The next grant
-//     takes over the claim's rank.
+//     takes over the claim's urgency.
 //
 // The goroutine runs only while there are claims.
 type tenantGate struct {
@@ -40,20 +40,33 @@ type tenantGate struct {
 
 // tenantClaim is the claim of a grant, or of a partition that waits for the tenant's limits.
 type tenantClaim struct {
-	lease.TenantClaim
 	tenant    string
 	leader    *partitionLeader
 	w         *readyWindow
+	since     time.Duration // when the partition began to wait
+	priority  repository.Priority
+	promoted  bool
+	cost      uint64
 	op        *grantOp // nil for a waiting claim
 	announced bool     // other nodes must count the grant
 
 	// These fields are for a waiting claim.
 	check    lease.Deadline[*tenantClaim]
-	since    time.Duration
 	verdict  lease.TenantVerdict
 	judgedAt time.Duration
 	unknown  bool // a partition did not answer in the last round
+	// An unparked claim only remembers `since`. Others do not count it, because its lane may wait long for a worker or
+	// for the group's limits.
 	unparked bool
+}
+
+// at returns the claim for lease.JudgeClaims. The caller holds the gate's lock.
+func (c *tenantClaim) at(now time.Duration) lease.TenantClaim {
+	x := lease.TenantClaim{Urgency: lease.UrgencyAfter(max(now-c.since, 0), c.priority), Priority: c.priority, Cost: c.cost}
+	if c.promoted {
+		x.Urgency = lease.Promoted
+	}
+	return x
 }
 
 const (
@@ -63,24 +76,18 @@ const (
 	minClaimPoll, maxClaimPoll = 10 * time.Millisecond, 160 * time.Millisecond
 	// maxClaimSleep bounds the effect of a wrong verdict. That can occur while changed limits reach the partitions.
 	maxClaimSleep = time.Minute
-	// costlyRetry is how often a parked tenant's lane is picked again if a cheaper packet would fit, because the costly one may be gone.
-	costlyRetry = 5 * time.Second
-	// unparkedPatience is how long a claim keeps its rank after it fits, if no worker takes the tenant's lane.
-	unparkedPatience = time.Second
 )
 
 // submit queues a grant for the next round.
 func (t *tenantGate) submit(op *grantOp) {
-	c := &tenantClaim{tenant: op.tenant, leader: op.leader, w: op.w, op: op}
-	c.Rank, c.Cost = lease.ClaimRank(t.g.service.cfg.NowMs(), op.leader.partition.ID()), uint64(max(op.cmd.Cost, 1))
-	c.since = t.g.service.mono()
+	c := &tenantClaim{
+		tenant: op.tenant, leader: op.leader, w: op.w, op: op, since: t.g.service.mono(),
+		priority: op.lane.Priority, promoted: op.lane.IsPromoted(), cost: uint64(max(op.cmd.Cost, 1)),
+	}
 	t.mu.Lock()
 	if waiting := t.waitingClaim(c.tenant, c.w); waiting != nil && waiting.unparked {
-		c.Rank, c.since = waiting.Rank, waiting.since
+		c.since = waiting.since
 		t.remove(waiting)
-	}
-	if op.lane.IsPromoted() {
-		c.Rank = lease.PromotedRank
 	}
 	op.claim, t.fresh, t.claims[c.tenant] = c, append(t.fresh, c), append(t.claims[c.tenant], c)
 	start := !t.running
@@ -90,6 +97,20 @@ func (t *tenantGate) submit(op *grantOp) {
 		t.run() // fails the grant, because the service has stopped
 	}
 	cadence.Wake(t.wakeup)
+}
+
+// raisePriority records that a parked tenant has a lane of this priority in the window.
+func (t *tenantGate) raisePriority(tenant string, w *readyWindow, priority repository.Priority) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.waitingClaim(tenant, w)
+	if c == nil || priority >= c.priority {
+		return
+	}
+	if c.priority = priority; c.verdict.TooCostly && !c.unparked { // that lane may be cheaper
+		t.checks.Set(&c.check, t.g.service.mono()+minClaimPoll)
+		cadence.Wake(t.wakeup)
+	}
 }
 
 // waitingClaim returns the tenant's waiting claim in a window, or nil. The caller holds t.mu.
@@ -189,15 +210,22 @@ func (t *tenantGate) judge(survey *tenantSurvey, due []*tenantClaim) map[*tenant
 	}
 	verdicts := map[*tenantClaim]lease.TenantVerdict{}
 	for i, tenant := range tenants {
-		var own []lease.TenantClaim
-		for _, c := range byTenant[tenant] {
-			own = append(own, c.TenantClaim)
-		}
+		own := t.snapshot(byTenant[tenant])
 		for k, v := range lease.JudgeClaims(new(t.roundConfig.LimitsOf(tenant)), &reports[i].use, own, reports[i].claims) {
 			verdicts[byTenant[tenant][k]] = v
 		}
 	}
 	return verdicts
+}
+
+func (t *tenantGate) snapshot(claims []*tenantClaim) (list []lease.TenantClaim) {
+	now := t.g.service.mono()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range claims {
+		list = append(list, c.at(now))
+	}
+	return list
 }
 
 // endRound proposes the grants that fit, and parks or unparks the tenants of the other claims.
@@ -221,13 +249,10 @@ func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]leas
 	}
 }
 
-// wait makes a claim wait for its next check. A grant's claim becomes its partition's waiting claim, unless there is one.
+// wait makes a claim wait for its next check. A grant's claim becomes its partition's waiting claim. If there is one
+// already, it stands for the lane with the higher priority.
 func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 	now := t.g.service.mono()
-	delay := min(max((now-c.since)/32, minClaimPoll), maxClaimPoll)
-	if delay = max(delay+rand.N(delay/4), v.Wait); v.TooCostly { // the jitter separates two nodes whose claims have refused each other
-		delay = min(delay, costlyRetry)
-	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	waiting := t.waitingClaim(c.tenant, c.w)
@@ -235,22 +260,35 @@ func (t *tenantGate) wait(c *tenantClaim, v lease.TenantVerdict, unknown bool) {
 	case waiting == nil:
 		c.op.claim = nil
 		waiting, c.check.Value, c.op, c.announced = c, c, nil, false
-	case waiting != c && !waiting.unparked:
-		waiting.Rank = min(waiting.Rank, c.Rank)
+	case waiting == c:
+	case waiting.unparked || c.promoted || c.priority < waiting.priority:
+		waiting.priority, waiting.promoted, waiting.cost = c.priority, c.promoted, c.cost
+	default:
 		return
 	}
+	delay := checkDelay(v, now-waiting.since)
 	if t.g.cfg.Load() != t.roundConfig { // the verdict may be outdated, and recheckAll has missed the claim
 		delay = 0
 	}
 	waiting.verdict, waiting.judgedAt, waiting.unknown, waiting.unparked = v, now, unknown, false
-	t.checks.Set(&waiting.check, now+min(delay, maxClaimSleep))
+	t.checks.Set(&waiting.check, now+delay)
+}
+
+// checkDelay returns the time until the next check of a refused claim.
+func checkDelay(v lease.TenantVerdict, waited time.Duration) time.Duration {
+	poll := min(max(waited/32, minClaimPoll), maxClaimPoll)
+	poll += rand.N(poll / 4) // separates two nodes whose claims have refused each other
+	if v.TooCostly {         // the check picks a lane again, because the costly packet may be gone
+		v.Wait = min(v.Wait, max(waited/8, time.Second))
+	}
+	return min(max(poll, v.Wait), maxClaimSleep)
 }
 
 // unpark lets the sessions pick the lanes of a waiting claim's tenant again.
 func (t *tenantGate) unpark(c *tenantClaim) {
 	t.mu.Lock()
 	c.unparked = true
-	t.checks.Set(&c.check, t.g.service.mono()+unparkedPatience)
+	t.checks.Set(&c.check, t.g.service.mono()+maxClaimSleep)
 	t.mu.Unlock()
 	c.leader.unparkTenant(c.w, c.tenant)
 }
@@ -268,15 +306,16 @@ func (op *grantOp) proposeLate() {
 	}
 }
 
-// refuseForTenant ends a grant for which the tenant's limits have no room.
+// refuseForTenant ends a grant for which the tenant's limits have no room. The lane's priority has used its turn,
+// so that a costly lane is not picked again and again before a cheaper one.
 func (op *grantOp) refuseForTenant() {
 	op.res.Code = repository.Limited
-	op.s.returnTurn(op.lane.Priority)
 	op.releaseLimits()
 	op.leader.mu.Lock()
-	op.w.Park(op.lane, op.tenant)
-	op.w.updateCounts()
+	op.w.g.gate.raisePriority(op.tenant, op.w, op.w.Park(op.lane, op.tenant))
+	grown := op.w.updateCounts() // a lane may have moved to another tenant
 	op.leader.mu.Unlock()
+	op.w.g.wake(grown)
 	op.s.post(op)
 }
 

@@ -13,7 +13,10 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-const anHour = repository.Period(3_600_000)
+const (
+	anHour            = repository.Period(3_600_000)
+	highEnum, lowEnum = 1, 2 // as in the public API
+)
 
 // tenantLimit limits one tenant, or all. A limit of 0 makes the tenant unlimited.
 func tenantLimit(tenant string, kind repository.Resource, most uint64, period repository.Period) func(*repository.GroupConfig) {
@@ -147,5 +150,53 @@ func TestPromotionDoesNotExceedATenantsLimit(t *testing.T) {
 		if log := w.workFor(time.Minute); len(log) != 1 || log[0].Repo != "acme/urgent" {
 			t.Errorf("the next minute has %v", log)
 		}
+	})
+}
+
+func TestRepositoryLeavesItsFormerTenantsLimit(t *testing.T) {
+	withTenants(t, tenantLimit("free", repository.ResourcePackets, 2, anHour), func(t *testing.T, d *deliveryHarness) {
+		d.update(func(c *repository.GroupConfig) { c.FairBy = "meta:customer" })
+		send := func(repo, customer string, n int) {
+			d.sendEach(1, n, wire.PacketFields{RepoID: repo, Metadata: map[string]string{"customer": customer}})
+		}
+		for i := range 20 { // these change their tenant before it is parked
+			send(fmt.Sprint("early", i), "free", 1)
+		}
+		send("late", "free", 5)
+		for i := 10; i < 20; i++ {
+			send(fmt.Sprint("early", i), "paid", 1)
+		}
+		w := d.open(SessionConfig{Credit: 1})
+		testkit.Equal(t, "packets", len(w.workFor(time.Second)), 2+20)
+		send("late", "paid", 1)
+		if n := len(w.workFor(time.Second)); n < 5 { // one of them may have been among the first two
+			t.Errorf("%d packets after the change", n)
+		}
+	})
+}
+
+func TestPrioritiesShareATenantsLimit(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourcePackets, 1, 0), func(t *testing.T, d *deliveryHarness) {
+		d.sendEach(150, 1, wire.PacketFields{RepoID: "acme/low", Priority: lowEnum})
+		w := d.open(SessionConfig{Credit: 8})
+		w.workFor(10 * time.Second)
+		d.sendEach(1, 100, wire.PacketFields{RepoID: "acme/high", Priority: highEnum})
+		log := w.workFor(100 * time.Second)
+		if high := len(slices.DeleteFunc(slices.Clone(log), func(x timedDelivery) bool { return !strings.Contains(x.Repo, "high") })); high < 70 || high > 92 {
+			t.Errorf("%d of %d packets have the high priority", high, len(log))
+		}
+	})
+}
+
+func TestCostlyPacketDoesNotBlockItsTenantsHigherPriorities(t *testing.T) {
+	withTenants(t, tenantLimit("*", repository.ResourceCost, 100, anHour), func(t *testing.T, d *deliveryHarness) {
+		w := d.open(SessionConfig{Credit: 1})
+		d.sendCost("acme/first", 60, 1)
+		w.workFor(time.Second)
+		d.sendEach(1, 1, wire.PacketFields{RepoID: "acme/costly", Priority: lowEnum, Cost: 90})
+		w.workFor(10 * time.Minute)
+		d.sendEach(18, 1, wire.PacketFields{RepoID: "acme/cheap", Priority: highEnum})
+		testkit.Equal(t, "cheap packets", len(w.workFor(time.Second)), 18)
+		testkit.Equal(t, "the costly one, an hour later", len(w.workFor(65*time.Minute)), 1)
 	})
 }

@@ -114,7 +114,7 @@ func (r *tenantReport) add(x *peerv1.TenantUse) {
 	copy(use.FreesInMs[:], x.GetFreesInMs())
 	r.use.Add(&use)
 	for _, c := range x.GetClaims() {
-		r.claims = append(r.claims, lease.TenantClaim{Rank: c.GetRank(), Cost: c.GetCost()})
+		r.claims = append(r.claims, lease.TenantClaim{Urgency: c.GetUrgency(), Priority: repository.Priority(c.GetPriority() % repository.Priorities), Cost: c.GetCost()})
 	}
 }
 
@@ -155,17 +155,20 @@ func (d *Service) reportTenants(id repository.GroupID, partitions []uint32, tena
 	return out
 }
 
+// claimsOf returns a tenant's announced and parked claims in the given partitions.
 func (t *tenantGate) claimsOf(tenant string, partitions []uint32, except map[*tenantClaim]bool) (list []*peerv1.TenantClaim) {
+	now := t.g.service.mono()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.claims[tenant] {
-		switch {
-		case except[c] || !slices.Contains(partitions, uint32(c.leader.index)):
-		case c.announced:
-			list = append(list, &peerv1.TenantClaim{Cost: c.Cost})
-		default:
-			list = append(list, &peerv1.TenantClaim{Rank: c.Rank, Cost: c.Cost})
+		if except[c] || c.unparked || c.op != nil && !c.announced || !slices.Contains(partitions, uint32(c.leader.index)) {
+			continue
 		}
+		x := c.at(now)
+		if c.announced {
+			x.Urgency = lease.Announced
+		}
+		list = append(list, &peerv1.TenantClaim{Urgency: x.Urgency, Priority: uint32(x.Priority), Cost: x.Cost})
 	}
 	return list
 }

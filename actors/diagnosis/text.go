@@ -40,7 +40,7 @@ func formatDeadLetter(x *repository.DeadLetter, effect string) string {
 		repository.ReasonAttempts: "failed " + times, repository.ReasonPoison: "was not finished within its lease " + times,
 		repository.ReasonRejected: "was rejected by a worker", repository.ReasonParked: "was parked behind a failed packet",
 		repository.ReasonExpired: "expired", repository.ReasonRetention: "waited longer than the retention allows",
-		repository.ReasonBudget: "cost more than the group's whole budget",
+		repository.ReasonBudget: "cost more than a whole budget",
 	}[x.Reason]
 	if n := len(x.Failures); n > 0 {
 		effect += ". " + formatFailure(&x.Failures[n-1])

@@ -1,16 +1,40 @@
 package lease
 
+import "github.com/waystation/waystation/actors/repository"
+
 // A tenant that has reached one of its limits is "parked". Its lanes stay in the window and keep their order, but they
 // do not count as ready, and none is in the order of turns. So the tenant costs the others nothing.
 
 // Park returns a taken lane like Put, and parks its tenant. The lane belongs to that tenant from now on, and is no
-// longer promoted. Return several lanes in reverse order.
-func (w *ReadyWindow) Park(l *ReadyLane, tenant string) {
+// longer promoted. Return several lanes in reverse order. Park returns the highest priority of the tenant's lanes.
+func (w *ReadyWindow) Park(l *ReadyLane, tenant string) (highest repository.Priority) {
+	parkedBefore, newTenant := w.parked[tenant], ""
+	if l.again != nil && l.again.Tenant != tenant { // a packet has named another tenant meanwhile
+		newTenant = l.again.Tenant
+	}
+	l.catchUp()
+	l.Tenant, l.Turn, l.newTenant = tenant, max(l.Turn, 0), newTenant
 	w.setParked(tenant, true)
-	if l.state == laneTaken {
-		l.catchUp()
-		l.Tenant, l.Turn = tenant, max(l.Turn, 0)
-		w.queues[l.Priority].pushFront(l)
+	w.queues[l.Priority].pushFront(l)
+	if w.followTenant(l); !parkedBefore {
+		for _, x := range w.LanesOf(tenant) {
+			w.followTenant(x)
+		}
+	}
+	for highest < repository.PriorityLow && w.queues[highest].tenants[tenant] == nil {
+		highest++
+	}
+	return highest
+}
+
+// followTenant moves a ready lane to its new tenant if its present tenant is parked. It could otherwise wait for hours
+// for a limit that no longer applies to it.
+func (w *ReadyWindow) followTenant(l *ReadyLane) {
+	if l.newTenant != "" && w.parked[l.Tenant] {
+		q := &w.queues[l.Priority]
+		q.remove(l)
+		l.Tenant, l.newTenant, l.Turn = l.newTenant, "", 0
+		q.push(l)
 	}
 }
 

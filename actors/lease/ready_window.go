@@ -11,6 +11,7 @@ type ReadyLane struct {
 	Turn     float64 // lanes are taken in this order, and then in the order of their arrival
 	Priority repository.Priority
 
+	newTenant  string // the tenant that a later event has named, if it differs from Tenant
 	state      laneState
 	skipped    uint8                 // how often TakePreferred preferred a later lane
 	indexMs    int64                 // its time in the ready index; 0: unknown
@@ -34,7 +35,7 @@ func (l *ReadyLane) IsPromoted() bool { return l.Turn == promotedTurn }
 
 // assign sets the lane's place from an event. A promoted lane goes to the front of the highest priority.
 func (l *ReadyLane) assign(e *repository.LaneEvent) {
-	l.Tenant, l.Turn, l.Priority, l.indexMs, l.again, l.skipped = e.Tenant, 0, e.Priority, e.IndexMs, nil, 0
+	l.Tenant, l.newTenant, l.Turn, l.Priority, l.indexMs, l.again, l.skipped = e.Tenant, "", 0, e.Priority, e.IndexMs, nil, 0
 	if e.Promoted {
 		l.Tenant, l.Turn, l.Priority = "", promotedTurn, repository.PriorityHigh
 	}
@@ -51,7 +52,15 @@ func (l *ReadyLane) catchUp() {
 	if e := l.again; e != nil && (l.indexMs == 0 || !l.isPlacedFor(e)) {
 		l.assign(e)
 	} else if e != nil {
-		l.indexMs, l.again = min(l.indexMs, e.IndexMs), nil
+		l.again = nil
+		l.stay(e)
+	}
+}
+
+// stay applies an event for which the lane is already placed.
+func (l *ReadyLane) stay(e *repository.LaneEvent) {
+	if l.indexMs, l.newTenant = min(l.indexMs, e.IndexMs), ""; e.Tenant != l.Tenant {
+		l.newTenant = e.Tenant
 	}
 }
 
@@ -109,7 +118,8 @@ func (w *ReadyWindow) insert(e *repository.LaneEvent, paged bool) (grown bool) {
 	case l.state == laneTaken:
 		l.again = new(*e)
 	case l.isPlacedFor(e):
-		l.indexMs = min(l.indexMs, e.IndexMs)
+		l.stay(e)
+		w.followTenant(l)
 	default:
 		w.queues[l.Priority].remove(l)
 		w.push(l, e)
@@ -252,6 +262,7 @@ func (w *ReadyWindow) Put(l *ReadyLane) bool {
 	}
 	l.catchUp()
 	w.queues[l.Priority].pushFront(l)
+	w.followTenant(l)
 	return true
 }
 

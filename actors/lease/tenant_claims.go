@@ -2,6 +2,7 @@ package lease
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -10,21 +11,29 @@ import (
 
 // No partition owns a tenant's limits. A leader that wants to grant a packet first announces a claim, and then reads
 // the tallies and the claims of all partitions. Of two leaders that do so at the same time, at least one sees the
-// other's claim. So they cannot both take the last room. A refused claim keeps its place in a queue, so that the
-// tenant's repositories in all partitions take turns (ADR 0061).
+// other's claim. So they cannot both take the last room. A refused claim waits, and becomes more urgent meanwhile, so
+// that the tenant's repositories in all partitions take turns (ADR 0061).
 
 // TenantClaim asks for room for one packet within a tenant's limits.
 type TenantClaim struct {
-	// Rank is the claim's place in the tenant's queue. It is 0 for a claim that may be granted at any moment.
-	Rank uint64
-	Cost uint64
+	// Urgency orders the claims of a tenant. The highest goes first.
+	Urgency  uint64
+	Priority repository.Priority
+	Cost     uint64
 }
 
-// PromotedRank is the rank of a promoted lane's claim, which goes before the tenant's other claims.
-const PromotedRank = 1
+const (
+	// Announced is the urgency that others must assume for a claim that may be granted at any moment.
+	Announced = math.MaxUint64
+	// Promoted is the urgency of a promoted lane's claim.
+	Promoted = Announced - 1
+)
 
-// ClaimRank returns the rank of a claim that a partition makes at the given time. Earlier claims have lower ranks.
-func ClaimRank(nowMs int64, p repository.PartitionID) uint64 { return uint64(nowMs)<<16 | uint64(p) }
+// UrgencyAfter returns the urgency of a claim that has waited for some time. It grows in proportion to the priority's
+// weight, so partitions that keep claiming are served in the ratio of their priorities.
+func UrgencyAfter(waited time.Duration, p repository.Priority) uint64 {
+	return uint64(waited.Microseconds()) * (strides[repository.PriorityLow] / strides[p])
+}
 
 // TenantVerdict is the answer to a TenantClaim.
 type TenantVerdict struct {
@@ -37,35 +46,62 @@ type TenantVerdict struct {
 	TooCostly bool
 }
 
-// JudgeClaims returns a verdict for each of the claims in `own`. A claim fits if the limits have room for it and for all
-// claims with a lower rank. `use` is the tenant's use in all partitions, and `others` are all its other claims.
+// JudgeClaims returns a verdict for each of the claims in `own`. `use` is the tenant's use in all partitions, and
+// `others` are all its other claims. A claim fits if the limits have room for it and for all more urgent claims. But a
+// claim that is too costly for the remaining budget does not delay those of a higher priority.
 func JudgeClaims(limits *repository.LimitSet, use *repository.Use, own, others []TenantClaim) []TenantVerdict {
-	all := slices.Concat(others, own)
+	all := slices.Concat(own, others) // own claims win a tie, because otherwise each partition would wait for the other
 	order := make([]int, len(all))
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(all[a].Rank, all[b].Rank) })
-	verdicts, total := make([]TenantVerdict, len(own)), use.Used
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(all[b].Urgency, all[a].Urgency) })
+	verdicts := make([]TenantVerdict, len(own))
+	var ahead [repository.Priorities]setAmount // what the claims so far need, as a claim of each priority counts it
 	for _, i := range order {
-		v := TenantVerdict{Fits: true}
-		for r := range repository.Resource(repository.SetResources) {
-			most := limits[r].Most
-			need := min(r.Need(all[i].Cost), most) // a budget may have been lowered below the cost of a waiting claim
-			if total[r] += need; most == 0 || total[r] <= most {
-				continue
-			}
-			wait := time.Duration(0)
-			if use.Used[r]+need > most && use.Used[repository.ResourceSlots] == 0 { // without a lease there is no refund
-				wait = time.Duration(use.FreesInMs[r]) * time.Millisecond
-			}
-			if v.Fits || wait > v.Wait {
-				v = TenantVerdict{Lacks: r, Wait: wait, TooCostly: wait > 0 && use.Used[r] < most}
-			}
+		c, need := &all[i], needOf(limits, all[i].Cost)
+		v, from := judge(limits, use, &need, &setAmount{}), repository.Priority(0)
+		if !v.Fits && v.Lacks.Kind() == repository.ResourceCost && c.Urgency != Announced {
+			from = c.Priority
 		}
-		if i >= len(others) {
-			verdicts[i-len(others)] = v
+		if v.Fits {
+			v = judge(limits, use, &need, &ahead[c.Priority])
+		}
+		if i < len(own) {
+			verdicts[i] = v
+		}
+		for p := from; p < repository.Priorities; p++ {
+			for r, n := range need {
+				ahead[p][r] += n
+			}
 		}
 	}
 	return verdicts
+}
+
+type setAmount [repository.SetResources]uint64
+
+func needOf(limits *repository.LimitSet, cost uint64) (need setAmount) {
+	for r := range need {
+		need[r] = min(repository.Resource(r).Need(cost), limits[r].Most) // a budget may have been lowered below the cost of a waiting claim
+	}
+	return need
+}
+
+// judge decides about one claim. If several limits have no room, the verdict names the one with the longest wait.
+func judge(limits *repository.LimitSet, use *repository.Use, need, ahead *setAmount) TenantVerdict {
+	v := TenantVerdict{Fits: true}
+	for r, limit := range limits {
+		if limit.Most == 0 || use.Used[r]+ahead[r]+need[r] <= limit.Most {
+			continue
+		}
+		wait := time.Duration(0)
+		if use.Used[r]+need[r] > limit.Most && use.Used[repository.ResourceSlots] == 0 { // without a lease there is no refund
+			wait = time.Duration(use.FreesInMs[r]) * time.Millisecond
+		}
+		if v.Fits || wait > v.Wait {
+			v = TenantVerdict{Lacks: repository.Resource(r), Wait: wait, TooCostly: wait > 0 && use.Used[r] < limit.Most}
+		}
+	}
+	return v
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/testkit"
 )
 
-func TestClaimsAreJudgedInTheOrderOfTheirRanks(t *testing.T) {
-	const budget = repository.ResourceCost
+func TestClaimsAreJudgedByUrgency(t *testing.T) {
+	const budget, high, normal = repository.ResourceCost, repository.PriorityHigh, repository.PriorityNormal
 	limits := repository.LimitSet{budget: {Most: 100, Period: 60_000}}
 	fits, soon := TenantVerdict{Fits: true}, TenantVerdict{Lacks: budget}
 	for name, c := range map[string]struct {
@@ -18,14 +18,15 @@ func TestClaimsAreJudgedInTheOrderOfTheirRanks(t *testing.T) {
 		own, others  []TenantClaim
 		want         []TenantVerdict
 	}{
-		"the older of two":           {40, 0, []TenantClaim{{9, 50}, {8, 50}}, nil, []TenantVerdict{soon, fits}},
-		"a grant under way":          {40, 0, []TenantClaim{{8, 50}}, []TenantClaim{{0, 11}}, []TenantVerdict{soon}},
-		"a later waiting claim":      {40, 0, []TenantClaim{{8, 60}}, []TenantClaim{{9, 60}}, []TenantVerdict{fits}},
-		"a cheap one does not pass":  {40, 0, []TenantClaim{{9, 1}}, []TenantClaim{{8, 61}}, []TenantVerdict{soon}},
-		"the window is full":         {100, 0, []TenantClaim{{8, 1}}, nil, []TenantVerdict{{Lacks: budget, Wait: time.Second}}},
-		"a cheaper one would fit":    {40, 0, []TenantClaim{{8, 61}}, nil, []TenantVerdict{{Lacks: budget, Wait: time.Second, TooCostly: true}}},
-		"a lease may be refunded":    {100, 1, []TenantClaim{{8, 1}}, nil, []TenantVerdict{soon}},
-		"the budget has been halved": {0, 0, []TenantClaim{{8, 200}}, nil, []TenantVerdict{fits}},
+		"the more urgent of two":        {40, 0, []TenantClaim{{8, normal, 50}, {9, normal, 50}}, nil, []TenantVerdict{soon, fits}},
+		"a grant under way":             {40, 0, []TenantClaim{{8, high, 50}}, []TenantClaim{{Announced, normal, 61}}, []TenantVerdict{soon}},
+		"a less urgent claim":           {40, 0, []TenantClaim{{9, normal, 60}}, []TenantClaim{{8, normal, 60}}, []TenantVerdict{fits}},
+		"a cheap one does not pass":     {40, 0, []TenantClaim{{8, normal, 1}}, []TenantClaim{{9, normal, 61}}, []TenantVerdict{soon}},
+		"unless its priority is higher": {40, 0, []TenantClaim{{8, high, 1}}, []TenantClaim{{9, normal, 61}}, []TenantVerdict{fits}},
+		"the window is full":            {100, 0, []TenantClaim{{8, normal, 1}}, nil, []TenantVerdict{{Lacks: budget, Wait: time.Second}}},
+		"a cheaper one would fit":       {40, 0, []TenantClaim{{8, normal, 61}}, nil, []TenantVerdict{{Lacks: budget, Wait: time.Second, TooCostly: true}}},
+		"a lease may be refunded":       {100, 1, []TenantClaim{{8, normal, 1}}, nil, []TenantVerdict{soon}},
+		"the budget has been halved":    {0, 0, []TenantClaim{{8, normal, 200}}, nil, []TenantVerdict{fits}},
 	} {
 		var use repository.Use
 		use.Used[budget], use.FreesInMs[budget], use.Used[repository.ResourceSlots] = c.used, 1000, c.leases

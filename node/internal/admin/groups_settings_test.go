@@ -117,7 +117,7 @@ func TestWindowsAndTenantLimitsAreChecked(t *testing.T) {
 		`"rate_limit":1,"more_rate_limits":"2/m,3/h,4/d"`: "", `"rate_limit":1,"more_rate_limits":"2/m,3/h,4/d,5/2h"`: "rate_limit",
 		`"rate_limit":1,"more_rate_limits":"2/s"`: "rate_limit", `"more_budgets":"2/m"`: "budget", `"budget":1,"more_budgets":"2/25h"`: "more_budgets",
 		`"rate_limit":1,"more_rate_limits":"0/m,3/h"`: "more_rate_limits", `"tenant_rate_limit":{"*":"2M/d"}`: "tenant_rate_limit",
-		`"tenant_budget":{"*":"2M/d"}`: "", `"tenant_budget":{"a/b":"1"}`: "tenant_budget", `"tenant_budget":{"a":"many"}`: "tenant_budget",
+		`"tenant_budget":{"*":"2M/d"}`: "", `"tenant_budget":{"a*":"1"}`: "tenant_budget", `"tenant_budget":{"a/b":"1"}`: "tenant_budget", `"tenant_budget":{"a":"many"}`: "tenant_budget",
 		`"tenant_max_in_flight":{"*":"2/m"}`: "tenant_max_in_flight", `"fair_by":"","tenant_max_in_flight":{"*":"2"}`: "tenant_max_in_flight",
 	} {
 		c := repository.DefaultGroupConfig("g")

@@ -43,6 +43,8 @@ func (u *settingsUpdate) checkTenant(c *repository.GroupConfig, field, tenant st
 		u.refuse(field, "requires fair_by, which says who the tenants are: set it too")
 	case tenant == "" || len(tenant) > repository.MaxTenantBytes || !utf8.ValidString(tenant):
 		u.refuse(field, "%.80q: a tenant's name is 1 to %d bytes of UTF-8", tenant, repository.MaxTenantBytes)
+	case tenant != strings.TrimSpace(tenant) || tenant != repository.EveryTenant && strings.HasSuffix(tenant, "*"):
+		u.refuse(field, "%.80q: give a tenant's exact name, without blanks around it; patterns are not supported", tenant)
 	case c.FairBy == "owner" && strings.Contains(tenant, "/"):
 		u.refuse(field, "%.80q: with fair_by owner, a tenant is the part of a repository's name before the first /", tenant)
 	}

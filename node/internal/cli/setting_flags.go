@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -123,6 +124,9 @@ func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Messag
 // readEntries reads the values of a flag of the form [KEY=]VALUE. A value may contain commas, so a list of entries is refused.
 func readEntries(list []string, s setting.Setting, m protoreflect.Message) error {
 	for _, text := range list {
+		if text == "" { // probably an unset variable in a script
+			return errors.New("is empty: give a limit, or 0 to remove it")
+		}
 		key, value := s.DefaultKey(), text
 		if at := strings.LastIndex(text, "="); at >= 0 {
 			key, value = text[:at], text[at+1:]

@@ -567,8 +567,9 @@ func (x *TenantUse) GetClaims() []*TenantClaim {
 // TenantClaim is the wire form of lease.TenantClaim.
 type TenantClaim struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Rank          uint64                 `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"`
-	Cost          uint64                 `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
+	Urgency       uint64                 `protobuf:"varint,1,opt,name=urgency,proto3" json:"urgency,omitempty"`
+	Priority      uint32                 `protobuf:"varint,2,opt,name=priority,proto3" json:"priority,omitempty"`
+	Cost          uint64                 `protobuf:"varint,3,opt,name=cost,proto3" json:"cost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -603,9 +604,16 @@ func (*TenantClaim) Descriptor() ([]byte, []int) {
 	return file_waystation_peer_v1_loan_proto_rawDescGZIP(), []int{7}
 }
 
-func (x *TenantClaim) GetRank() uint64 {
+func (x *TenantClaim) GetUrgency() uint64 {
 	if x != nil {
-		return x.Rank
+		return x.Urgency
+	}
+	return 0
+}
+
+func (x *TenantClaim) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
 	}
 	return 0
 }
@@ -669,10 +677,11 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\tTenantUse\x12\x12\n" +
 	"\x04used\x18\x01 \x03(\x04R\x04used\x12\x1e\n" +
 	"\vfrees_in_ms\x18\x02 \x03(\x04R\tfreesInMs\x127\n" +
-	"\x06claims\x18\x03 \x03(\v2\x1f.waystation.peer.v1.TenantClaimR\x06claims\"5\n" +
-	"\vTenantClaim\x12\x12\n" +
-	"\x04rank\x18\x01 \x01(\x04R\x04rank\x12\x12\n" +
-	"\x04cost\x18\x02 \x01(\x04R\x04costBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
+	"\x06claims\x18\x03 \x03(\v2\x1f.waystation.peer.v1.TenantClaimR\x06claims\"W\n" +
+	"\vTenantClaim\x12\x18\n" +
+	"\aurgency\x18\x01 \x01(\x04R\aurgency\x12\x1a\n" +
+	"\bpriority\x18\x02 \x01(\rR\bpriority\x12\x12\n" +
+	"\x04cost\x18\x03 \x01(\x04R\x04costBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_waystation_peer_v1_loan_proto_rawDescOnce sync.Once
