@@ -21,18 +21,19 @@ import (
 func main() {
 	r := &reviewer{key: os.Getenv("MODEL_KEY")}
 	addr := flag.String("addr", "127.0.0.1:7400", "the `addresses` of the nodes, separated by commas")
+	group := flag.String("group", "reviewers", "the consumer group's `name`")
 	flag.StringVar(&r.url, "url", "", "the `URL` of the model's API, up to /chat/completions")
 	flag.StringVar(&r.model, "model", "", "the model's `name`")
 	flag.StringVar(&r.forge, "forge", "", "the `URL` below which REPO/compare/BASE...HEAD.diff is served")
 	if flag.Parse(); r.url == "" || r.forge == "" {
 		log.Fatal("-url and -forge are required: see -help")
 	}
-	if err := work(*addr, r); err != nil {
+	if err := work(*addr, *group, r); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func work(addr string, r *reviewer) error {
+func work(addr, group string, r *reviewer) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	options := []client.Option{client.WithLogger(slog.Default()), client.WithKey(os.Getenv("WAYSTATION_KEY"))}
@@ -44,5 +45,5 @@ func work(addr string, r *reviewer) error {
 		return err
 	}
 	defer c.Close()
-	return c.Work(ctx, "reviewers", r.handler(), client.WithExistingGroup(), client.WithConcurrency(1), client.WithPacketTimeout(10*time.Minute))
+	return c.Work(ctx, group, r.handler(), client.WithExistingGroup(), client.WithConcurrency(1), client.WithPacketTimeout(10*time.Minute))
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waystation/waystation/client"
@@ -22,8 +23,8 @@ type cluster struct {
 	workers []*exec.Cmd
 }
 
-// startCluster starts the nodes, creates the group, and starts workers that call the provider at url.
-func startCluster(ctx context.Context, settings client.GroupSettings, url string) (_ *cluster, err error) {
+// startCluster starts the nodes, creates the groups, and starts workers that call the provider at url.
+func startCluster(ctx context.Context, o options, url string) (_ *cluster, err error) {
 	c := &cluster{}
 	defer func() {
 		if err != nil {
@@ -43,15 +44,17 @@ func startCluster(ctx context.Context, settings client.GroupSettings, url string
 	if c.client, err = c.fleet.Team.Dial(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := c.client.CreateGroup(ctx, group, settings); err != nil {
+	if err := o.createGroups(ctx, c.client); err != nil {
 		return nil, err
 	}
-	user, err := c.fleet.Team.NewKey(ctx, "--allow", "work", "--groups", group)
+	groups := o.groups()
+	user, err := c.fleet.Team.NewKey(ctx, "--allow", "work", "--groups", strings.Join(groups, ","))
 	if err != nil {
 		return nil, err
 	}
-	for range workers {
-		cmd := exec.Command(worker, "-addr", c.fleet.Targets(), "-url", url, "-forge", url)
+	for i := range workers {
+		group := groups[i%len(groups)] // also the model's name, so that the provider can tell the groups apart
+		cmd := exec.Command(worker, "-addr", c.fleet.Targets(), "-url", url, "-forge", url, "-group", group, "-model", group)
 		cmd.Stderr, cmd.Env = os.Stderr, append(os.Environ(), user.Variables()...)
 		if err := cmd.Start(); err != nil {
 			return nil, fmt.Errorf("start a worker: %w", err)
@@ -101,7 +104,7 @@ func (c *cluster) killLeader(ctx context.Context, repo string, away time.Duratio
 }
 
 // awaitReviews waits until the group has finished all packets.
-func (c *cluster) awaitReviews(ctx context.Context, limit time.Duration) error {
+func (c *cluster) awaitReviews(ctx context.Context, group string, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {

@@ -27,7 +27,6 @@ const (
 	tokenLimit   = 40_000
 
 	nodes, workers = production.Nodes, 6
-	group          = "reviewers"
 )
 
 type options struct {
@@ -35,6 +34,7 @@ type options struct {
 	pushes, branches int
 	minUse           float64
 	url              string
+	shared           bool
 }
 
 func main() {
@@ -47,6 +47,7 @@ func main() {
 	flag.IntVar(&o.branches, "branches", 20, "the number of branches; a repository has two")
 	flag.Float64Var(&o.minUse, "min-use", 90, "the `percentage` of the tighter limit that must be used while work waits")
 	flag.StringVar(&o.url, "url", "", "the `URL` of a real model's API, up to /chat/completions; the limits still apply")
+	flag.BoolVar(&o.shared, "shared", false, "let two groups share the provider, and give each of three tenants its own limits")
 	flag.Parse()
 	if err := run(o); err != nil {
 		log.Fatal(err)
@@ -73,7 +74,7 @@ func run(o options) error {
 	server := httptest.NewServer(mux)
 	defer server.Close()
 
-	cluster, err := startCluster(ctx, o.settings(), server.URL)
+	cluster, err := startCluster(ctx, o, server.URL)
 	if err != nil {
 		return err
 	}
@@ -81,8 +82,10 @@ func run(o options) error {
 	fmt.Printf("%d nodes, %d workers; the provider allows %d requests and %d tokens in %v\n", nodes, workers, requestLimit, tokenLimit, o.period-o.grace)
 	branches, err := cluster.push(ctx, o)
 	lastPush := time.Now()
-	if err == nil {
-		err = cluster.awaitReviews(ctx, 3*o.period+5*time.Minute)
+	for _, group := range o.groups() {
+		if err == nil {
+			err = cluster.awaitReviews(ctx, group, 3*o.period+5*time.Minute)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, cluster.fleet.LogTails())
@@ -102,10 +105,20 @@ func (o options) model() (http.Handler, error) {
 	return &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}, nil
 }
 
-// settings returns the group settings from docs/guides/reviewer.md, with the durations scaled to o.period.
-func (o options) settings() client.GroupSettings {
-	return client.GroupSettings{
-		NewestBy: new("meta:branch"), Debounce: new(o.period / 60), DebounceMax: new(o.period / 6),
-		RateLimit: new(requestLimit), RatePeriod: &o.period, Budget: new(tokenLimit), BudgetPeriod: &o.period,
+func (o options) groups() []string {
+	if o.shared {
+		return []string{"reviewers", "auditors"}
 	}
+	return []string{"reviewers"}
+}
+
+// createGroups uses the settings from docs/guides/reviewer.md, with the durations scaled to o.period.
+func (o options) createGroups(ctx context.Context, c *client.Client) error {
+	s := client.GroupSettings{NewestBy: new("meta:branch"), Debounce: new(o.period / 60), DebounceMax: new(o.period / 6)}
+	if o.shared {
+		return o.createSharingGroups(ctx, c, s)
+	}
+	s.RateLimit, s.RatePeriod, s.Budget, s.BudgetPeriod = new(requestLimit), &o.period, new(tokenLimit), &o.period
+	_, err := c.CreateGroup(ctx, o.groups()[0], s)
+	return err
 }

@@ -23,30 +23,34 @@ type provider struct {
 
 	mu   sync.Mutex
 	seen observation
-	open map[string]int // number of running requests for each repository
+	open map[[2]string]int // number of running requests for each group and repository
 }
 
 // observation is a provider's record of the requests that it has received.
 type observation struct {
 	requests []request // admitted requests, in order of arrival
 	refused  int       // number of requests that were refused with status 429
-	overlaps int       // number of requests that arrived during another request for the same repository
+	overlaps int       // number of requests that arrived during another request of their group for the same repository
 }
 
 type request struct {
 	at           time.Time
+	group        string
 	repo, branch string
 	base, head   int
 	tokens       int
 	answered     bool
 }
 
+func (r *request) lane() [2]string { return [2]string{r.group, r.repo} }
+
 func newProvider(model http.Handler, window time.Duration) *provider {
-	return &provider{model: model, window: window, open: map[string]int{}}
+	return &provider{model: model, window: window, open: map[[2]string]int{}}
 }
 
 // completion is the part of a request's body that the trial reads.
 type completion struct {
+	Model     string
 	MaxTokens int `json:"max_tokens"`
 	Messages  [1]struct{ Content string }
 }
@@ -70,7 +74,7 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "not a request of the reviewer", http.StatusBadRequest)
 		return
 	}
-	i, wait := p.admit(request{repo: m[1], branch: m[2], base: number(m[3]), head: number(m[4]), tokens: c.promptTokens() + c.MaxTokens})
+	i, wait := p.admit(request{group: c.Model, repo: m[1], branch: m[2], base: number(m[3]), head: number(m[4]), tokens: c.promptTokens() + c.MaxTokens})
 	if i < 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int(wait/time.Second)+1))
 		http.Error(w, "rate limit reached", http.StatusTooManyRequests)
@@ -97,7 +101,7 @@ func (p *provider) admit(r request) (int, time.Duration) {
 		p.seen.refused++
 		return -1, recent[0].at.Add(p.window).Sub(r.at)
 	}
-	if p.open[r.repo]++; p.open[r.repo] > 1 {
+	if p.open[r.lane()]++; p.open[r.lane()] > 1 {
 		p.seen.overlaps++
 	}
 	p.seen.requests = append(p.seen.requests, r)
@@ -108,7 +112,7 @@ func (p *provider) finish(i int, answer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := &p.seen.requests[i]
-	p.open[r.repo]--
+	p.open[r.lane()]--
 	if m := usage.FindStringSubmatch(answer); m != nil {
 		r.tokens, r.answered = number(m[1]), true
 	}
@@ -130,6 +134,11 @@ func (o *observation) within(end time.Time, window time.Duration) (requests []re
 		}
 	}
 	return requests, tokens
+}
+
+// only returns an observation with the requests that match.
+func (o *observation) only(match func(request) bool) *observation {
+	return &observation{requests: slices.DeleteFunc(slices.Clone(o.requests), func(r request) bool { return !match(r) })}
 }
 
 type recordingWriter struct {

@@ -57,3 +57,11 @@ func TestUseIsTheMeanOfAllSlidingPeriods(t *testing.T) {
 	}
 	testkit.Prints(t, "use", "60 75 true", testkit.Values(seen.use(time.Minute, start.Add(3*time.Minute)))...)
 }
+
+func TestPeakFindsTheFullestSlidingWindow(t *testing.T) {
+	var seen observation
+	for second, tokens := range map[int64]int{0: 900, 60: 100, 100: 100, 119: 100, 200: 500} {
+		seen.requests = append(seen.requests, request{at: time.Unix(second, 0), tokens: tokens})
+	}
+	testkit.Prints(t, "requests and tokens", "3 900", testkit.Values(seen.peak(time.Minute))...)
+}

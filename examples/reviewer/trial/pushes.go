@@ -30,7 +30,11 @@ type branch struct {
 func (c *cluster) push(ctx context.Context, o options) ([]*branch, error) {
 	branches := make([]*branch, o.branches)
 	for i := range branches {
-		branches[i] = &branch{repo: fmt.Sprint("acme/service-", i/2), name: fmt.Sprint("feature-", i)}
+		owner := tenants[0]
+		if o.shared {
+			owner = tenants[i/2%len(tenants)]
+		}
+		branches[i] = &branch{repo: fmt.Sprint(owner.name, "/service-", i/2), name: fmt.Sprint("feature-", i)}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -21,10 +21,7 @@ func report(ctx context.Context, c *client.Client, o options, seen observation, 
 	}
 	reviewed, sample := 0, []byte(nil)
 	for _, b := range branches {
-		review, err := b.lastReview(ctx, c)
-		if n := seen.reviewedUpTo(b); err == nil && n != b.head {
-			err = fmt.Errorf("the reviews cover %d of its %d commits", n, b.head)
-		}
+		review, err := b.checkReviews(ctx, c, o.groups(), &seen)
 		if err != nil {
 			fmt.Printf("%s of %s: %v\n", b.name, b.repo, err)
 			continue
@@ -40,11 +37,27 @@ func report(ctx context.Context, c *client.Client, o options, seen observation, 
 	}
 	check(reviewed == len(branches), "%d of %d branches are reviewed up to their last push, without a gap", reviewed, len(branches))
 	check(seen.overlaps == 0, "%d reviews began during another one of their repository", seen.overlaps)
+	if o.shared {
+		o.checkShares(check, &seen, lastPush)
+	}
 	return failed
 }
 
+// checkReviews checks that each group has reviewed all commits of the branch. It returns one of the last reviews.
+func (b *branch) checkReviews(ctx context.Context, c *client.Client, groups []string, seen *observation) (review []byte, err error) {
+	for _, group := range groups {
+		if review, err = b.lastReview(ctx, c, group); err != nil {
+			return nil, fmt.Errorf("%s: %w", group, err)
+		}
+		if n := seen.only(func(r request) bool { return r.group == group }).reviewedUpTo(b); n != b.head {
+			return nil, fmt.Errorf("%s: the reviews cover %d of its %d commits", group, n, b.head)
+		}
+	}
+	return review, nil
+}
+
 // lastReview returns the review of the branch's last push. It fails if the packet's result differs from its live output.
-func (b *branch) lastReview(ctx context.Context, c *client.Client) (output []byte, _ error) {
+func (b *branch) lastReview(ctx context.Context, c *client.Client, group string) (output []byte, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for e, err := range c.Follow(ctx, b.repo, b.sequence, group) {
