@@ -15,7 +15,7 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// createGroups creates one group for each order policy. It also creates stepsGroup.
+// createGroups creates one group for each order policy. It also creates stepsGroup and the shared limit.
 func (u *randomUser) createGroups() {
 	w := u.newJSONClient(u.random)
 	for _, policy := range []string{"skip", "block", "park"} {
@@ -26,6 +26,7 @@ func (u *randomUser) createGroups() {
 		u.groups = append(u.groups, g)
 	}
 	w.request("POST", "/v1/groups", map[string]any{"name": stepsGroup, "kinds": []string{stepKind}}, &struct{}{})
+	w.request("POST", "/v1/limits", map[string]any{"name": sharedLimit}, &struct{}{}, http.StatusBadRequest)
 }
 
 // adminLoop reads status routes, changes group settings, cancels packets, and redrives or discards dead letters.
@@ -64,6 +65,7 @@ func (u *randomUser) temporaryGroupLoop(rng *rand.Rand) {
 		g := u.newGroupLedger("g-visit")
 		g.temporary = true
 		w.request("POST", "/v1/groups", map[string]any{"name": g.name, "start": pick(rng, "latest", "earliest")}, &struct{}{}, http.StatusConflict, http.StatusBadRequest)
+		w.setSharing(g, chance(rng, 2))
 		v := &worker{u: u, g: g, name: "visitor", rng: rand.New(rand.NewPCG(rng.Uint64(), 0))}
 		c, _, err := u.dial(client.WithObserver(v.observer()))
 		if err != nil {
@@ -77,7 +79,8 @@ func (u *randomUser) temporaryGroupLoop(rng *rand.Rand) {
 		stop()
 		u.awaitWorker(v, ended)
 		c.Close()
-		w.request("DELETE", "/v1/groups/"+g.name, nil, &struct{}{}, http.StatusNotFound)
+		g.sharing.change(false, func() { w.request("DELETE", "/v1/groups/"+g.name, nil, &struct{}{}, http.StatusNotFound) })
+		u.deletedGroups = append(u.deletedGroups, g)
 	}
 }
 
@@ -85,7 +88,11 @@ func (u *randomUser) temporaryGroupLoop(rng *rand.Rand) {
 func (u *randomUser) randomSettings(rng *rand.Rand, g *groupLedger) map[string]any {
 	u.ledger.mu.Lock()
 	defer u.ledger.mu.Unlock()
-	switch rng.IntN(9) {
+	choices := 7
+	if g.plain { // featureLoop sets the tenants of the other groups
+		choices = 9
+	}
+	switch rng.IntN(choices) {
 	case 7:
 		return map[string]any{"fair_by": pick(rng, "", "owner", "meta:branch")}
 	case 8:
@@ -190,7 +197,7 @@ func (u *randomUser) discard(c *client.Client, q client.DeadLetterQuery, g *grou
 func (u *randomUser) readEverything(w *jsonClient, g *groupLedger) {
 	repo := pick(w.rng, u.repos...)
 	for _, path := range []string{
-		"/v1/cluster", "/v1/groups", "/v1/groups/" + g.name, "/v1/workers", "/v1/groups/" + g.name + "/workers", "/v1/groups/" + g.name + "/activity",
+		"/v1/cluster", "/v1/limits", "/v1/groups", "/v1/groups/" + g.name, "/v1/workers", "/v1/groups/" + g.name + "/workers", "/v1/groups/" + g.name + "/activity",
 		"/v1/groups/" + g.name + "/dead?limit=1000", "/v1/repos/" + repo, "/v1/repos/" + repo + "/packets?limit=10", "/v1/repos/" + repo + "/packets/1?by=sequence",
 	} {
 		w.request("GET", path, nil, &struct{}{}, http.StatusNotFound)

@@ -16,7 +16,10 @@ func (u *randomUser) faultLoop(rng *rand.Rand) {
 		fault := rng.IntN(8)
 		u.logger.Info("fault", "kind", fault, "machine", m.name)
 		u.count("fault")
-		end := u.faults.begin()
+		end, endOutage := u.faults.begin(), func() {}
+		if orderly := fault == 2 || fault == 5; !orderly {
+			endOutage = u.outages.begin()
+		}
 		switch fault {
 		case 0, 1:
 			m.kill()
@@ -37,6 +40,7 @@ func (u *randomUser) faultLoop(rng *rand.Rand) {
 			u.isolate(rng)
 		}
 		end()
+		endOutage()
 	}
 }
 

@@ -17,8 +17,11 @@ const finishLimit = 30 * time.Minute
 func (u *randomUser) finish() {
 	admin := u.newJSONClient(u.random)
 	u.awaitCalm()
+	admin.setSharedLimits(limits{})
 	for _, g := range u.groups {
-		admin.setLimits(g, limits{period: time.Second})
+		admin.setSharing(g, false)
+		admin.setLimits(g, limits{})
+		admin.setTenants(g, tenants{fairBy: g.tenants.current().fairBy})
 		admin.resume(g)
 	}
 	steps := u.newGroupLedger(stepsGroup)
@@ -56,6 +59,7 @@ func (u *randomUser) finish() {
 		for _, g := range u.groups {
 			u.checkHistory(g)
 		}
+		u.checkSharedLimit()
 	}
 	for _, c := range clients {
 		c.Close()
@@ -139,7 +143,10 @@ func (u *randomUser) checkHistory(g *groupLedger) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, l := range g.limits {
-		u.checkLimits(g, l)
+		u.checkLimits(g.name, "", l.value, g.callsWithin(l.span))
+	}
+	for _, x := range g.tenants {
+		u.checkTenants(g, x)
 	}
 	for _, x := range g.readings {
 		u.checkReading(g, x)

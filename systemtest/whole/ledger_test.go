@@ -152,7 +152,9 @@ type groupLedger struct {
 	stopping timeline // the periods in which StopSuperseded may have been on
 
 	// These fields need no lock: one goroutine (featureLoop) uses them during the run, and the final checks read them afterwards.
-	limits      []limits
+	limits      history[limits]
+	tenants     history[tenants]
+	sharing     history[bool] // whether the group uses the shared limit
 	endStopping func()
 
 	// Guarded by ledger.mu.

@@ -1,9 +1,11 @@
 package whole
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,11 +15,40 @@ import (
 // A group's limits apply at the moment when a lease is granted (docs/guides/budgets.md). The test cannot see that moment; it knows only the
 // earliest possible moment and the start of the handler call. So a call is counted in a time window only if the window contains both times.
 
-// limits holds a group's limits, and the period in which they certainly applied. 0 means no limit.
+// limits holds the limits of a group or a tenant, or those that groups share. 0 means no limit.
 type limits struct {
-	rate, budget, inFlight int
-	period                 time.Duration
+	windows  []limitWindow // their periods differ
+	inFlight int
+}
+
+type limitWindow struct {
+	rate, budget int
+	period       time.Duration
+}
+
+// applied is a setting, and the period in which it certainly applied.
+type applied[T any] struct {
+	value T
 	span
+}
+
+// history lists the values that a setting has had. One goroutine uses it during the run, and the final checks read it afterwards.
+type history[T any] []applied[T]
+
+// change records a new value. The function send changes the setting in the cluster.
+func (h *history[T]) change(value T, send func()) {
+	if n := len(*h); n > 0 {
+		(*h)[n-1].to = time.Now()
+	}
+	send()
+	*h = append(*h, applied[T]{value, span{from: time.Now().Add(spreadTime)}})
+}
+
+func (h history[T]) current() (value T) {
+	if len(h) > 0 {
+		value = h[len(h)-1].value
+	}
+	return value
 }
 
 const (
@@ -27,18 +58,21 @@ const (
 	hugeCost = 1000
 )
 
-// featureLoop changes a group's limits and superseding settings at random, and resumes the group if a worker has
+// featureLoop changes a group's limits, tenants and superseding settings at random, and resumes the group if a worker has
 // paused it. No other goroutine makes these changes, so their order is known.
 func (u *randomUser) featureLoop(rng *rand.Rand, g *groupLedger) {
 	w := u.newJSONClient(rng)
+	w.setSharing(g, chance(rng, 2))
 	for more := true; more; more = u.pause(rng, 30*time.Second) {
-		switch rng.IntN(3) {
-		case 0:
-			w.setLimits(g, pick(rng, limits{rate: pick(rng, 0, 5, 50, 1000), period: time.Second}, limits{
-				rate: pick(rng, 0, 5, 30), budget: pick(rng, 0, 20, 100), inFlight: pick(rng, 0, 1, 3), period: pick(rng, 2*time.Second, 10*time.Second),
-			}))
-		case 1:
+		switch rng.IntN(7) {
+		case 0, 1:
+			w.setLimits(g, pick(rng, limits{windows: []limitWindow{{rate: pick(rng, 0, 5, 50, 1000), period: time.Second}}}, randomLimits(rng)))
+		case 2, 3:
 			w.setNewest(g, randomNewest(rng))
+		case 4, 5:
+			w.setTenants(g, randomTenants(rng))
+		default:
+			w.setSharing(g, !chance(rng, 3))
 		}
 		if !chance(rng, 3) {
 			w.resume(g)
@@ -46,15 +80,32 @@ func (u *randomUser) featureLoop(rng *rand.Rand, g *groupLedger) {
 	}
 }
 
-func (w *jsonClient) setLimits(g *groupLedger, l limits) {
-	if n := len(g.limits); n > 0 {
-		g.limits[n-1].to = time.Now()
+// randomLimits returns limits with one to four windows, in any order. A longer window allows more, so that each can be reached.
+func randomLimits(rng *rand.Rand) limits {
+	l := limits{inFlight: pick(rng, 0, 1, 3)}
+	for _, i := range rng.Perm(4)[:pick(rng, 1, 1, 2, 2, 4)] {
+		period := []time.Duration{time.Second, 2 * time.Second, 10 * time.Second, 30 * time.Second}[i]
+		l.windows = append(l.windows, limitWindow{rate: pick(rng, 0, 2, 10) * (i + 1), budget: pick(rng, 0, 10, 40) * (i + 1), period: period})
 	}
-	w.request("POST", "/v1/groups/"+g.name, map[string]any{
-		"rate_limit": fmt.Sprint(l.rate, "/", l.period), "budget": fmt.Sprint(l.budget, "/", l.period), "max_in_flight": l.inFlight,
-	}, &struct{}{})
-	l.from = time.Now().Add(spreadTime)
-	g.limits = append(g.limits, l)
+	return l
+}
+
+// settings returns the limits as the fields of a request.
+func (l limits) settings() map[string]any {
+	var rates, budgets []string
+	for _, x := range l.windows {
+		if x.rate > 0 {
+			rates = append(rates, fmt.Sprint(x.rate, "/", x.period))
+		}
+		if x.budget > 0 {
+			budgets = append(budgets, fmt.Sprint(x.budget, "/", x.period))
+		}
+	}
+	return map[string]any{"rate_limit": cmp.Or(strings.Join(rates, ","), "0"), "budget": cmp.Or(strings.Join(budgets, ","), "0"), "max_in_flight": l.inFlight}
+}
+
+func (w *jsonClient) setLimits(g *groupLedger, l limits) {
+	g.limits.change(l, func() { w.request("POST", "/v1/groups/"+g.name, l.settings(), &struct{}{}) })
 }
 
 func (w *jsonClient) resume(g *groupLedger) {
@@ -65,40 +116,56 @@ func (w *jsonClient) resume(g *groupLedger) {
 // realCost returns the cost that workers report for a packet. It never exceeds the sender's estimate.
 func (p *sentPacket) realCost() uint32 { return max(p.send.Cost>>(hashOf("cost", p.key)%2), 1) }
 
-// checkLimits checks the group's limits in every time window that starts at a grant. The caller holds g.mu.
-func (u *randomUser) checkLimits(g *groupLedger, l limits) {
-	var calls []*handlerCall
+// countedCall is a handler call that counts against some limits. It stops counting as in flight when those limits stop applying to it.
+type countedCall struct {
+	*handlerCall
+	until time.Time
+}
+
+// callsWithin returns the calls whose leases were certainly granted in the span, which must have ended. The caller holds g.mu.
+func (g *groupLedger) callsWithin(s span) (calls []countedCall) {
 	for _, r := range g.calls {
-		if !r.redelivered && r.leasedFrom.After(l.from) && r.begun.Before(l.to) {
-			calls = append(calls, r)
+		if !r.redelivered && r.leasedFrom.After(s.from) && r.begun.Before(s.to) {
+			calls = append(calls, countedCall{r, s.to})
 		}
 	}
+	return calls
+}
+
+// checkLimits checks the limits in every time window that starts at a grant. kind is "", "shared " or "tenant's ".
+func (u *randomUser) checkLimits(owner, kind string, l limits, calls []countedCall) {
+	check := func(name string, used, limit int, counted []countedCall) bool {
+		u.countIf(limit > 0 && used == limit, kind+name+" reached")
+		if limit > 0 && used > limit {
+			u.violate("%s: %s%s: %d is used and %d is allowed, under %v:%s", owner, kind, name, used, limit, l.settings(), describeCalls(counted))
+		}
+		return limit > 0 && used == limit
+	}
 	for _, first := range calls {
-		packets, cost, inFlight := 0, 0, 0
-		var window []*handlerCall
+		for _, x := range l.windows {
+			cost := 0
+			var window []countedCall
+			for _, r := range calls {
+				if !r.leasedFrom.Before(first.leasedFrom) && r.begun.Before(first.leasedFrom.Add(x.period)) {
+					window, cost = append(window, r), cost+int(r.packet.realCost())
+				}
+			}
+			reached := check("rate limit", len(window), x.rate, window)
+			u.countIf(reached && slices.ContainsFunc(l.windows, func(y limitWindow) bool { return y.rate > 0 && y.period < x.period }), kind+"longer window reached")
+			check("budget", cost, x.budget, window)
+		}
+		var inFlight []countedCall
 		for _, r := range calls {
-			if !r.leasedFrom.Before(first.leasedFrom) && r.begun.Before(first.leasedFrom.Add(l.period)) {
-				packets, cost = packets+1, cost+int(r.packet.realCost())
-				window = append(window, r)
-			}
 			// Count a call as in flight only if its settlement was accepted. The lease of any other call may have expired before the call ended.
-			if !r.answered.IsZero() && !r.begun.After(first.begun) && r.ended.After(first.begun) {
-				inFlight++
+			if !r.answered.IsZero() && !r.begun.After(first.begun) && r.ended.After(first.begun) && r.until.After(first.begun) {
+				inFlight = append(inFlight, r)
 			}
 		}
-		check := func(name string, used, limit int) {
-			u.countIf(limit > 0 && used == limit, name+" reached")
-			if limit > 0 && used > limit {
-				u.violate("%s: %s: %d is used from %v on, under %v:%s", g.name, name, used, first.leasedFrom, l, describeCalls(window))
-			}
-		}
-		check("rate limit", packets, l.rate)
-		check("budget", cost, l.budget)
-		check("max in flight", inFlight, l.inFlight)
+		check("max in flight", len(inFlight), l.inFlight, inFlight)
 	}
 }
 
-func describeCalls(calls []*handlerCall) (text string) {
+func describeCalls(calls []countedCall) (text string) {
 	for _, r := range calls {
 		text += fmt.Sprintf("\n%s, cost %d, token %d: leased to %s at %s, begun at %s, %q after %v, answered: %v", r.packet, r.packet.realCost(), r.d.LeaseToken,
 			r.worker, r.leasedFrom.Format(time.StampMilli), r.begun.Format(time.StampMilli), r.outcome, r.ended.Sub(r.begun), !r.answered.IsZero())
@@ -106,22 +173,23 @@ func describeCalls(calls []*handlerCall) (text string) {
 	return text
 }
 
-func (l limits) String() string {
-	return fmt.Sprintf("%d packets and a cost of %d in %v, and %d in flight, since %v", l.rate, l.budget, l.period, l.inFlight, l.from)
-}
-
-// checkHolds checks that no packet was leased while a worker had paused the group (client.HoldGroup). The caller holds g.mu.
+// checkHolds checks that no packet was leased while a worker had paused the group (client.HoldGroup). That includes the other
+// groups of its shared limit. The caller holds g.mu.
 func (u *randomUser) checkHolds(g *groupLedger) {
 	for _, h := range g.calls {
 		if h.hold == 0 || h.answered.IsZero() {
 			continue
 		}
 		u.count("hold")
-		for _, r := range g.calls {
-			during := !r.redelivered && r.leasedFrom.After(h.answered) && r.begun.Before(h.ended.Add(h.hold-logTimeUnit))
-			known := r.d.RepoID == h.d.RepoID || r.leasedFrom.After(h.answered.Add(spreadTime)) && u.calm(r.leasedFrom.Add(-spreadTime), r.leasedFrom)
-			if during && known && !g.resumes.overlaps(h.ended, r.begun) {
-				u.violate("%s: %s was leased at %v, although %s held the group for %v at %v", g.name, r.packet, r.leasedFrom, h.packet, h.hold, h.ended)
+		for _, held := range u.groups {
+			u.countIf(held != g && g.sharesWith(held, h.ended, h.answered), "shared hold")
+			for _, r := range held.calls {
+				during := !r.redelivered && r.leasedFrom.After(h.answered) && r.begun.Before(h.ended.Add(h.hold-logTimeUnit))
+				known := r.d.RepoID == h.d.RepoID || r.leasedFrom.After(h.answered.Add(spreadTime)) && u.calm(r.leasedFrom.Add(-spreadTime), r.leasedFrom)
+				resumed := g.resumes.overlaps(h.ended, r.begun) || held.resumes.overlaps(h.ended, r.begun)
+				if during && known && !resumed && (held == g || g.sharesWith(held, h.ended, r.begun)) {
+					u.violate("%s: %s was leased at %v, although %s held %s for %v at %v", held.name, r.packet, r.leasedFrom, h.packet, g.name, h.hold, h.ended)
+				}
 			}
 		}
 	}

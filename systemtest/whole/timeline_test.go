@@ -9,6 +9,17 @@ import (
 // span is a time interval. Its end time is zero while the interval is still open.
 type span struct{ from, to time.Time }
 
+// intersect returns the common part of two intervals that have ended.
+func (s span) intersect(other span) span {
+	if other.from.After(s.from) {
+		s.from = other.from
+	}
+	if other.to.Before(s.to) {
+		s.to = other.to
+	}
+	return s
+}
+
 // timeline records the intervals in which an event may have happened, such as the time between a request and its answer.
 type timeline struct {
 	mu    sync.Mutex

@@ -28,8 +28,13 @@ type randomUser struct {
 	groups  []*groupLedger
 	brisk   bool // if true, the run uses mostly fast handlers, one priority and bursts, so that leases can grow
 
-	faults timeline
-	reader *client.Client // the client that reads live output
+	// Each of these fields is used by one goroutine during the run, and by the final checks afterwards.
+	shared        history[limits]
+	deletedGroups []*groupLedger
+
+	faults  timeline
+	outages timeline       // the faults that may leave a partition without a reachable leader for seconds
+	reader  *client.Client // the client that reads live output
 
 	ctx   context.Context // canceled when the faults end
 	stop  context.CancelFunc
@@ -72,7 +77,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 		}
 	}
 	for i := range 2 + rng.IntN(6) {
-		u.repos = append(u.repos, fmt.Sprintf("acme/r%d", i))
+		u.repos = append(u.repos, fmt.Sprintf("%s/r%d", owners[i%3/2], i))
 	}
 	u.ctx, u.stop = context.WithCancel(t.Context())
 	u.createGroups()
@@ -95,6 +100,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(u.callLoop)
 	u.startTask(u.adminLoop)
 	u.startTask(u.temporaryGroupLoop)
+	u.startTask(u.sharedLimitLoop)
 	u.startTask(func(rng *rand.Rand) { u.controlLoop(rng, operator) })
 	u.startTask(func(rng *rand.Rand) { u.pushLoop(rng, pusher) })
 	u.startTask(u.faultLoop)

@@ -36,6 +36,12 @@ func TestRandomUser(t *testing.T) {
 			}
 			var simulatedSeconds atomic.Int64
 			go watchProgress(t.Context(), seed, &simulatedSeconds)
+			defer func() { // a failed bubble does not return
+				if t.Failed() {
+					fmt.Printf("seed %d has failed\n", seed) // print this now, because the test's log appears only after the last seed
+					t.Logf("to run it again: make user FIRST=%d SEEDS=1; goroutines take turns in another order each time, so it may need some runs", seed)
+				}
+			}()
 			testkit.Bubble(t, func(t *testing.T) {
 				go func() {
 					for ; t.Context().Err() == nil; simulatedSeconds.Add(1) {
@@ -47,10 +53,6 @@ func TestRandomUser(t *testing.T) {
 				}()
 				runRandomUser(t, seed, *unrest, logger, seen)
 			})
-			if t.Failed() {
-				fmt.Printf("seed %d has failed\n", seed) // print this now, because the test's log appears only after the last seed
-				t.Logf("to run it again: make user FIRST=%d SEEDS=1; goroutines take turns in another order each time, so it may need some runs", seed)
-			}
 		})
 	}
 }
