@@ -33,6 +33,13 @@ func fillDistinct(v reflect.Value, n *int) {
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
 		fillDistinct(v.Index(0), n)
 		fillDistinct(v.Index(1), n)
+	case v.Kind() == reflect.Array:
+		for i := range v.Len() {
+			fillDistinct(v.Index(i), n)
+		}
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fillDistinct(v.Elem(), n)
 	case v.Kind() == reflect.String:
 		v.SetString(fmt.Sprint(*n))
 	case v.Kind() == reflect.Uint8: // an enum; for Start, the value that has a time

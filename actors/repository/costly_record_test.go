@@ -113,13 +113,19 @@ func costlyLog(t testing.TB) *testCluster {
 }
 
 func TestFailedReadsAndDamageAreReportedAtLevelCostly(t *testing.T) {
+	checkFaultsAreReported(t, costlyLog(t).log)
+}
+
+// checkFaultsAreReported fails each read and damages each record, for each entry of a log and for some queries after it.
+func checkFaultsAreReported(t *testing.T, log [][]byte) {
 	rep, repo := newReplica(t, Options{}), []byte("r")
 	last := func(results ...any) error { err, _ := results[len(results)-1].(error); return err }
-	for i, data := range costlyLog(t).log {
+	for i, data := range log {
 		index := uint64(i + 1)
 		for name, call := range map[string]func(*Machine, *Effects) error{
 			"Apply":       func(m *Machine, eff *Effects) error { return m.Apply(index, 1, data, eff) },
 			"Lender":      func(m *Machine, _ *Effects) error { return last(m.Lender(1, 0, 0)) },
+			"TenantUse":   func(m *Machine, _ *Effects) error { return last(m.TenantUse(1, "r", 0)) },
 			"NextToGrant": func(m *Machine, _ *Effects) error { return last(m.NextToGrant(1, repo, false, 0)) },
 			"OpenGrant":   func(m *Machine, _ *Effects) error { return last(m.OpenGrant(1, repo, &GrantResult{})) },
 			"Output":      func(m *Machine, _ *Effects) error { return last(m.Output(1, repo, 1, 0, 0, 99, 0)) },
@@ -141,8 +147,9 @@ func TestFailedReadsAndDamageAreReportedAtLevelCostly(t *testing.T) {
 }
 
 // FuzzCostlyCommands applies arbitrary commands after a prefix of costlyLog. The Machine must not panic.
-func FuzzCostlyCommands(f *testing.F) {
-	log := costlyLog(f).log
+func FuzzCostlyCommands(f *testing.F) { fuzzAfterLog(f, costlyLog(f).log) }
+
+func fuzzAfterLog(f *testing.F, log [][]byte) {
 	for i, data := range log {
 		f.Add(uint8(i), data[envelope.Size:])
 	}

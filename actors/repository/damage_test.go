@@ -27,7 +27,7 @@ type damagingReader struct {
 func (r *damagingReader) value(k, v []byte) []byte {
 	decoded := []byte{
 		record.TableMeta, record.TableGroup, record.TableRepo, record.TableProducer, record.TableLane, record.TableRun, record.TableID, record.TableLease, record.TableDead, record.TableResult, record.TableRedriven,
-		record.TableGap, record.TableNewest, record.TableBorrower, record.TableOutput, record.TableFinished,
+		record.TableGap, record.TableNewest, record.TableBorrower, record.TableOutput, record.TableFinished, record.TableTally,
 	}
 	if slices.Contains(decoded, k[2]) {
 		if r.n--; r.n == 0 {

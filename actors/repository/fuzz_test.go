@@ -75,6 +75,8 @@ func FuzzRecords(f *testing.F) {
 		_ = new(record.Metadata).Decode(b)
 		_ = (&record.Gap{Last: 9}).Decode(b)
 		_ = (&record.Borrower{}).Decode(b)
+		_ = (&record.Tally{}).Decode(b)
+		_ = (&SharedLimit{}).Decode(b)
 		_ = (&record.Output{}).Decode(b)
 		_ = (&record.ErasedIDs{}).Decode(b)
 		_ = (*record.Metadata)(&b).ID()

@@ -174,7 +174,7 @@ func goldenRecords() []goldenRecord {
 		{"value/redriven-delayed", delayed.Append(nil)},
 		{"value/lane-renewed", renewedLane.Append(nil)},
 		{"value/lane-renewed-twice", renewedTwice.Append(nil)},
-	}, slices.Concat(costlyRecords(g), eraseRecords(), combinedRecords(), finishedRecords(), tenantRecords())...)
+	}, slices.Concat(costlyRecords(g), eraseRecords(), combinedRecords(), finishedRecords(), tenantRecords(), sharedLimitRecords())...)
 }
 
 // Durable formats do not change by accident. An older build's data must stay readable, or the
@@ -228,6 +228,8 @@ func TestRecordsRoundTrip(t *testing.T) {
 		"value/redriven":                func() encoded { return &record.Redriven{} },
 		"value/valued":                  func() encoded { return &record.Valued{} },
 		"value/borrower":                func() encoded { return &record.Borrower{} },
+		"value/borrower-shared":         func() encoded { return &record.Borrower{} },
+		"value/tally":                   func() encoded { return &record.Tally{} },
 		"value/output":                  func() encoded { return &record.Output{} },
 	}
 	done := 0

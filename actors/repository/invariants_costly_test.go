@@ -2,6 +2,7 @@ package repository
 
 import (
 	"encoding/binary"
+	"maps"
 	"slices"
 	"strings"
 
@@ -165,6 +166,38 @@ func (c *stateRecount) checkAccount(g *state.Group) {
 	}
 	if a := g.Account; a != nil && (a.Leases != leases || a.Trials != trials) {
 		c.t.Fatalf("group %d has the account %+v, recounted %d leases and %d trials", g.Cfg.ID, *a, leases, trials)
+	}
+}
+
+func (c *stateRecount) tallyRecord(k, v []byte) {
+	var t record.Tally
+	c.must(t.Decode(v))
+	id := GroupID(binary.BigEndian.Uint32(k))
+	name, _, _ := record.SplitRepo(k[4:])
+	if id == 0 || c.m.state.Group(id) != nil {
+		c.tallies[indexTarget{at: uint64(tallyCheck), g: id, name: string(name)}] = t.Leases
+	} else if c.m.state.DeletedGroup(id) == nil {
+		c.t.Fatalf("the removed group %d has the tally %q", id, name)
+	}
+}
+
+// checkTallies checks that each tally counts the open leases that name its tenant, and that it will expire.
+func (c *stateRecount) checkTallies() {
+	leases := map[indexTarget]uint64{}
+	for x := range c.tallies {
+		if leases[x] = 0; c.keys[record.TableExpiry][x] == 0 {
+			c.t.Fatalf("the tally %q of group %d has no expiry check", x.name, x.g)
+		}
+	}
+	for g := range c.m.state.GroupsSetAfter(0) {
+		for _, l := range c.lanes[g.Cfg.ID] {
+			if l.Charge != nil && l.Charge.Tenant != "" {
+				leases[indexTarget{at: uint64(tallyCheck), g: g.Cfg.ID, name: g.TallyName(l.Charge.Tenant)}]++
+			}
+		}
+	}
+	if !maps.Equal(c.tallies, leases) {
+		c.t.Fatalf("the tallies count the leases %v, recounted %v", c.tallies, leases)
 	}
 }
 

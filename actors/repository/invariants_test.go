@@ -27,6 +27,7 @@ type stateRecount struct {
 	later   map[indexTarget]int64        // delivery times of redriven packets
 	keys    map[byte]map[indexTarget]int // for each index table: its targets, and how often each occurs
 	costly  map[indexTarget]*laneRecords
+	tallies map[indexTarget]uint64 // the leases that each tally counts
 	// deadBytes is the original size of the dead letters and redriven packets.
 	deadBytes map[namespace.ID]uint64
 }
@@ -47,7 +48,7 @@ func checkState(t testing.TB, rep *testReplica) {
 		t: t, rep: rep, m: rep.m, repos: map[string]*state.Repo{}, items: map[string][Priorities][]record.RunPacket{}, indexes: map[string]map[Seq]uint64{},
 		lanes: map[GroupID]map[string]*state.Lane{}, places: map[GroupID]map[string]*[Priorities]int64{},
 		leases: map[indexTarget]Token{}, dead: map[GroupID]int{}, again: map[GroupID]map[string]*[Priorities][]Seq{}, later: map[indexTarget]int64{}, keys: map[byte]map[indexTarget]int{},
-		costly: map[indexTarget]*laneRecords{}, deadBytes: map[namespace.ID]uint64{},
+		costly: map[indexTarget]*laneRecords{}, tallies: map[indexTarget]uint64{}, deadBytes: map[namespace.ID]uint64{},
 	}
 	for k, v := range rep.state.all() {
 		if k[2] == record.TableRepo {
@@ -76,6 +77,7 @@ func checkState(t testing.TB, rep *testReplica) {
 	}
 	c.checkRepos()
 	c.checkLanes()
+	c.checkTallies()
 	c.checkUnordered()
 	c.checkIndexes()
 	c.checkKept()
@@ -201,6 +203,8 @@ func (c *stateRecount) record(table byte, k, v []byte) {
 		c.selectionRecord(table, k, v)
 	case record.TableGap, record.TableNewest, record.TableBorrower, record.TableOutput, record.TableOutputPage, record.TableExpiry:
 		c.costlyRecord(table, k, v)
+	case record.TableTally:
+		c.tallyRecord(k, v)
 	case record.TableAge:
 		at := binary.BigEndian.Uint64(k)
 		for d := decode.New(v); d.More(); {

@@ -79,20 +79,21 @@ func (m *Machine) chargeLease(g *state.Group, r *state.Repo, l *state.Lane, prio
 	t.Follow(&limits)
 	m.touchGroup(g)
 	if charge != (record.Charge{}) {
-		m.chargeNow(m.metersOf(g, &t), l, charge)
+		m.chargeNow(g, &t, l, charge)
 	}
 	m.storeTally(&t)
 	return OK, nil
 }
 
-// metersOf returns the meters that count a lease: those of the group's limits, and those of its tenant. The result is valid until the next call.
-func (m *Machine) metersOf(g *state.Group, t *tally) record.Meters {
-	m.meters = g.Account.AppendMeters(append(m.meters[:0], t.Meters...), &g.Cfg)
+// metersOf returns the meters that count a lease: those of the given windows of the group, and those of its tenant. The result is valid until the next call.
+func (m *Machine) metersOf(g *state.Group, t *tally, windows record.WindowSet) record.Meters {
+	m.meters = g.Account.AppendMeters(append(m.meters[:0], t.Meters...), &g.Cfg, windows)
 	return m.meters
 }
 
-func (m *Machine) chargeNow(meters record.Meters, l *state.Lane, charge record.Charge) {
-	charge.AtMs = m.state.LogTimeMs
+func (m *Machine) chargeNow(g *state.Group, t *tally, l *state.Lane, charge record.Charge) {
+	charge.AtMs, charge.Windows = m.state.LogTimeMs, g.Cfg.WindowSet()
+	meters := m.metersOf(g, t, charge.Windows)
 	meters.Charge(ResourcePackets, charge.AtMs, charge.Packets)
 	meters.Charge(ResourceCost, charge.AtMs, charge.Cost)
 	l.Charge, l.Dirty = &charge, true
@@ -152,7 +153,7 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 	if err != nil {
 		return err
 	}
-	meters := m.metersOf(g, &t)
+	meters := m.metersOf(g, &t, charge.Windows)
 	if s.Unstarted != 0 {
 		meters.Refund(ResourcePackets, charge.AtMs, min(uint64(s.Unstarted), charge.Packets))
 		if s.Cost == nil { // refund the whole cost, because a lease with a cost has only one packet
@@ -162,7 +163,7 @@ func (m *Machine) correctCharge(g *state.Group, charge *record.Charge, s *Settle
 	if charge.Cost != 0 && s.Cost != nil {
 		cost := uint64(*s.Cost)
 		meters.Refund(ResourceCost, charge.AtMs, charge.Cost-min(cost, charge.Cost))
-		meters.Charge(ResourceCost, m.state.LogTimeMs, cost-min(cost, charge.Cost))
+		m.metersOf(g, &t, g.Cfg.WindowSet()).Charge(ResourceCost, m.state.LogTimeMs, cost-min(cost, charge.Cost))
 	}
 	t.Leases -= min(t.Leases, 1)
 	m.storeTally(&t)
@@ -190,10 +191,10 @@ func (m *Machine) applyRecharge(body []byte) error {
 	if err != nil {
 		return err
 	}
-	meters := m.metersOf(g, &t)
+	meters := m.metersOf(g, &t, charge.Windows)
 	meters.Refund(ResourcePackets, charge.AtMs, charge.Packets)
 	meters.Refund(ResourceCost, charge.AtMs, charge.Cost)
-	m.chargeNow(meters, l, charge)
+	m.chargeNow(g, &t, l, charge)
 	m.storeTally(&t)
 	m.touchGroup(g)
 	m.touchLane(g, r, l)

@@ -109,6 +109,9 @@ func (m *Machine) mergeIntoAccount(id GroupID, loan Loan) (*state.Group, error) 
 	if err := m.openAccount(g); err != nil {
 		return nil, err
 	}
+	if loan.Joins != g.Cfg.Joins { // the amounts were lent by another home, so they are no share of the present limits
+		loan = Loan{Hold: loan.Hold}
+	}
 	g.Account.Merge(loan)
 	m.touchGroup(g)
 	return g, nil

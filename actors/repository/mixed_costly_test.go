@@ -20,6 +20,8 @@ func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 	c.RateLimit, c.RatePeriodMs, c.Budget, c.MaxInFlight = x.oneOf(0, 0, 0, 5), x.oneOf(0, minute), x.oneOf(0, 0, 0, 10), x.oneOf(0, 0, 0, 2)
 	if x.level >= LevelTenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[x.rng.IntN(3)]
+		known, _ := x.first().GroupByID(c.ID)
+		addLevelTenantsLimits(c, &known, x.rng)
 	}
 }
 
@@ -56,7 +58,7 @@ func (x *mixedRun) costlyCommand(g GroupID, repo string) func(*EntryBuilder) {
 		a, _ := x.first().Allowance(g, x.now)
 		lender, _ := x.first().Lender(g, 0, x.now)
 		keep := []Amount{{}, KeepAll, KeepAll}[x.rng.IntN(3)]
-		return together(lendOf(Lend{Group: g, Loan: a.Loan, Used: a.Used, Want: Amount{9, 99, 9, 9}}), borrowOf(Borrow{g, lender.Loan, keep}))
+		return together(lendOf(Lend{Group: g, Loan: a.Loan, Used: a.Used, Want: amountOf(9, 99)}), borrowOf(Borrow{g, lender.Loan, keep}))
 	}
 	if k >= 92 {
 		expedite := Expedite{Group: g, Repo: []byte(repo), Action: ExpediteAction(x.oneOf(1, 1, 2, 3))}

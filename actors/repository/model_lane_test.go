@@ -20,6 +20,7 @@ func (m *referenceModel) setGroup(cfg GroupConfig) {
 			if cfg.Resumes > g.cfg.Resumes {
 				g.hold = Hold{}
 			}
+			g.followLimits(&cfg)
 			g.cfg = cfg
 		}
 		return

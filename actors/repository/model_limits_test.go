@@ -2,6 +2,7 @@ package repository
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,11 +12,72 @@ import (
 // This file extends model_newest_test.go with limits, holds, output and next packets. Lending is not modelled: the
 // partition borrows more than any limit. TestLoansNeverExceedTheLimits tests the lending.
 
-// modelAccount records a group's use of its limits. All limits have a period of one minute.
+// modelAccount records a group's use of its limits.
 type modelAccount struct {
 	funded, trialsFunded bool
-	packets, cost        modelWindow
+	windows              map[modelLimit]*modelWindow
 	hold                 Hold
+}
+
+// modelLimit identifies one limit of a group.
+type modelLimit struct {
+	scope  string // modelOwn, modelFurther, modelShared or modelTenant
+	kind   Resource
+	period Period
+}
+
+const modelOwn, modelFurther, modelShared, modelTenant = "its own limit", "a further window", "a shared limit", "a tenant's limit"
+
+// modelLimits returns the limits that are set. All repositories of the model belong to the tenant "acme".
+func modelLimits(c *GroupConfig) map[modelLimit]uint64 {
+	all := map[modelLimit]uint64{}
+	add := func(scope string, s *LimitSet) {
+		for r, x := range s {
+			if x.Most != 0 {
+				all[modelLimit{scope, Resource(r).Kind(), x.Period}] = x.Most
+			}
+		}
+	}
+	add(modelOwn, &LimitSet{{Most: c.RateLimit, Period: minute}, {Most: c.Budget, Period: minute}, {Most: c.MaxInFlight}})
+	add(modelFurther, cmp.Or(c.Further, &LimitSet{}))
+	add(modelShared, &cmp.Or(c.Shared, &SharedLimit{}).Limits)
+	add(modelTenant, new(c.LimitsOf("acme")))
+	return all
+}
+
+// followLimits forgets the loan and the windows that end with the new settings.
+func (g *modelGroup) followLimits(c *GroupConfig) {
+	moves, kept := c.Joins != g.cfg.Joins, modelLimits(c)
+	g.funded, g.trialsFunded = g.funded && !moves, g.trialsFunded && !moves
+	maps.DeleteFunc(g.windows, func(x modelLimit, _ *modelWindow) bool {
+		return x.scope == modelShared && moves || kept[x] == 0 && (x.scope == modelShared || x.scope == modelFurther)
+	})
+}
+
+func (g *modelGroup) window(x modelLimit) *modelWindow {
+	if g.windows == nil {
+		g.windows = map[modelLimit]*modelWindow{}
+	}
+	if g.windows[x] == nil {
+		g.windows[x] = &modelWindow{}
+	}
+	return g.windows[x]
+}
+
+// add charges n to all windows of a kind. Those of the group's first limits count even while these are not set.
+func (g *modelGroup) add(kind Resource, tenant bool, at int64, n uint64) *modelCharge {
+	x, all := &modelCharge{at, n}, modelLimits(&g.cfg)
+	all[modelLimit{modelOwn, kind, minute}] = 1
+	maps.DeleteFunc(all, func(limit modelLimit, _ uint64) bool { return limit.scope == modelTenant })
+	if tenant { // the lease's tenant counts it even if its limits were removed meanwhile
+		all[modelLimit{modelTenant, ResourcePackets, minute}], all[modelLimit{modelTenant, ResourceCost, hour}] = 1, 1
+	}
+	for limit := range all {
+		if w := g.window(limit); limit.kind == kind && n > 0 {
+			*w = append(*w, x)
+		}
+	}
+	return x
 }
 
 type modelCharge struct {
@@ -25,17 +87,9 @@ type modelCharge struct {
 
 type modelWindow []*modelCharge
 
-func (w *modelWindow) add(at int64, n uint64) *modelCharge {
-	x := &modelCharge{at, n}
-	if n > 0 {
-		*w = append(*w, x)
-	}
-	return x
-}
-
-// sum adds up the unexpired charges. All charges in a time step expire together, slightly more than a minute after the step's last charge.
-func (w *modelWindow) sum(now int64) (n uint64) {
-	const step, kept = minute / 64, minute + minute/32
+// sum adds up the unexpired charges. All charges in a time step expire together, slightly more than a period after the step's last charge.
+func (w *modelWindow) sum(period, now int64) (n uint64) {
+	step, kept := period/64, period+min(period/32, 2*second)
 	for _, x := range *w {
 		if slices.ContainsFunc(*w, func(y *modelCharge) bool { return y.at/step == x.at/step && y.at+kept > now }) {
 			n += x.n
@@ -48,6 +102,7 @@ func (w *modelWindow) sum(now int64) (n uint64) {
 type modelCharges struct {
 	packets, cost *modelCharge
 	trialOf       uint64 // the hold's epoch, if the lease is a trial
+	tenant        bool   // the tenant had limits at the grant
 }
 
 // modelCost is the packet cost in a grant command.
@@ -56,46 +111,67 @@ type modelCost struct {
 	of   Seq
 }
 
-func (g *modelGroup) onePerLease() bool {
-	return g.cfg.RateLimit+g.cfg.Budget+g.cfg.MaxInFlight+g.hold.Trials() > 0
-}
+func (g *modelGroup) onePerLease() bool { return len(modelLimits(&g.cfg)) > 0 || g.hold.Trials() > 0 }
 
 func (m *referenceModel) fund(id GroupID) modelCommand {
-	epoch, resumes := m.groups[id].hold.Epoch, m.groups[id].cfg.Resumes
-	return modelCommand{borrowOf(Borrow{id, Loan{Lent: Amount{99, 99, 99, 99}, Hold: Hold{Epoch: epoch, Resumes: resumes}}, KeepAll}), func(*Results) {
-		g := m.groups[id]
-		g.funded, g.trialsFunded = true, g.trialsFunded || epoch == g.hold.Epoch && resumes == g.cfg.Resumes
+	g := m.groups[id]
+	loan := Loan{Lent: amountOf(99, 99), Hold: Hold{Epoch: g.hold.Epoch, Resumes: g.cfg.Resumes}, Joins: g.cfg.Joins}
+	return modelCommand{borrowOf(Borrow{id, loan, KeepAll}), func(*Results) {
+		if g := m.groups[id]; loan.Joins == g.cfg.Joins {
+			g.funded, g.trialsFunded = true, g.trialsFunded || loan.Hold.Epoch == g.hold.Epoch && loan.Hold.Resumes == g.cfg.Resumes
+		}
 	}}
 }
 
 // charge checks a packet's grant against the group's limits, and returns the expected result code.
 func (m *referenceModel) charge(r *modelRepo, l *modelLane, p *modelPacket, x modelCost) Code {
-	g, cost := l.group, uint64(x.cost)*min(l.group.cfg.Budget, 1)
+	g, limits, tenant, tooCostly := l.group, modelLimits(&l.group.cfg), false, false
+	var need Amount
+	for limit, most := range limits {
+		need[limit.kind], tenant = limit.kind.Need(uint64(x.cost)), tenant || limit.scope == modelTenant
+		tooCostly = tooCostly || need[limit.kind] > most
+	}
 	switch {
-	case cost == 0:
+	case need[ResourceCost] == 0:
 	case x.of == 0:
 		return Limited
 	case x.of != p.seq:
 		return NotReady
-	case cost > g.cfg.Budget:
+	case tooCostly:
 		m.endTooCostly(r, l, p)
 		return NotReady
 	}
-	var leases, trials uint64
+	var leases, tenantLeases, trials uint64
 	for _, r := range m.repos {
 		if other := r.lanes[g.cfg.ID]; other.lease != 0 {
 			if leases++; other.charges.trialOf == g.hold.Epoch {
 				trials++
 			}
+			if other.charges.tenant {
+				tenantLeases++
+			}
 		}
 	}
-	exceeds := func(limit, used uint64, funded bool) bool { return limit != 0 && (!funded || used > limit) }
-	if exceeds(g.cfg.RateLimit, g.packets.sum(m.now)+1, g.funded) || exceeds(g.cfg.Budget, g.cost.sum(m.now)+cost, g.funded) ||
-		exceeds(g.cfg.MaxInFlight, leases+1, g.funded) || exceeds(g.hold.Trials(), trials+1, g.trialsFunded) || m.now < g.hold.UntilMs {
+	limited := m.now < g.hold.UntilMs || g.hold.Trials() != 0 && (!g.trialsFunded || trials >= g.hold.Trials())
+	for limit, most := range limits {
+		used := leases
+		if limit.kind != ResourceSlots {
+			used = g.window(limit).sum(int64(limit.period), m.now)
+		} else if limit.scope == modelTenant {
+			used = tenantLeases
+		}
+		if used+need[limit.kind] > most {
+			m.sel.seen["limited by "+limit.scope]++
+		}
+		limited = limited || used+need[limit.kind] > most || !g.funded && limit.scope != modelTenant
+	}
+	if limited {
 		m.sel.seen["limited"]++
 		return Limited
 	}
-	l.charges = modelCharges{g.packets.add(m.now, min(g.cfg.RateLimit, 1)), g.cost.add(m.now, cost), g.hold.Epoch * min(g.hold.Trials(), 1)}
+	l.charges = modelCharges{
+		g.add(ResourcePackets, tenant, m.now, need[ResourcePackets]), g.add(ResourceCost, tenant, m.now, need[ResourceCost]), g.hold.Epoch * min(g.hold.Trials(), 1), tenant,
+	}
 	return OK
 }
 
@@ -126,13 +202,15 @@ func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 	}
 	if s.Cost != nil && c.cost.n > 0 {
 		cost := uint64(*s.Cost)
-		g.cost.add(m.now, cost-min(cost, c.cost.n))
+		g.add(ResourceCost, c.tenant, m.now, cost-min(cost, c.cost.n))
 		c.cost.n = min(cost, c.cost.n)
 	}
-	if s.HoldGroup {
-		until := m.now + int64(cmp.Or(s.RetryAfterMs, g.cfg.BackoffBaseMs))
-		g.hold, g.trialsFunded = Hold{Epoch: max(g.hold.Epoch+1, uint64(m.now)), UntilMs: max(g.hold.UntilMs, until)}, false
-		m.sel.seen["held"]++
+	until := m.now + int64(cmp.Or(s.RetryAfterMs, g.cfg.BackoffBaseMs))
+	for _, x := range m.groups {
+		if s.HoldGroup && x.cfg.Pool() == g.cfg.Pool() {
+			x.hold, x.trialsFunded = Hold{Epoch: max(x.hold.Epoch+1, uint64(m.now)), UntilMs: max(x.hold.UntilMs, until)}, false
+			m.sel.seen[map[bool]string{true: "held", false: "held by another group"}[x == g]]++
+		}
 	}
 }
 
@@ -140,7 +218,7 @@ func (m *referenceModel) recharge(r *modelRepo, g GroupID, token Token) modelCom
 	return modelCommand{func(e *EntryBuilder) { e.AddRecharge(g, []byte(r.name), token) }, func(*Results) {
 		if l := r.lanes[g]; l.lease == token {
 			old := l.charges
-			l.charges = modelCharges{l.group.packets.add(m.now, old.packets.n), l.group.cost.add(m.now, old.cost.n), old.trialOf}
+			l.charges.packets, l.charges.cost = l.group.add(ResourcePackets, old.tenant, m.now, old.packets.n), l.group.add(ResourceCost, old.tenant, m.now, old.cost.n)
 			old.packets.n, old.cost.n = 0, 0
 		}
 	}}
@@ -155,6 +233,9 @@ func (m *referenceModel) addCostlySettlement(r *modelRepo, s *Settle) {
 		s.Unstarted = uint32(m.index() % 3)
 	}
 	s.HoldGroup = s.Uncharged && m.rng.IntN(3) == 0
+	if g := m.groups[s.Group]; g != nil && g.cfg.Shared != nil && s.Kind == SettleRetry {
+		s.HoldGroup, s.Uncharged = true, true
+	}
 	for i := range s.Results {
 		if m.rng.IntN(2) == 0 {
 			p := m.packet(r)

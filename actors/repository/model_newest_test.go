@@ -54,12 +54,12 @@ func TestCostlyWorkAgainstModel(t *testing.T) {
 			m.drain()
 			m.now += day
 			m.housekeepAll(9)
-			testkit.Equal(t, "records left", m.records(record.TableGap, record.TableNewest, record.TableOutput, record.TableOutputPage, record.TableExpiry), make([]int, 5))
+			testkit.Equal(t, "records left", m.records(record.TableGap, record.TableNewest, record.TableOutput, record.TableOutputPage, record.TableExpiry, record.TableTally), make([]int, 6))
 		})
 	}
 	for _, event := range []string{
 		"superseded", "superseded in a comparison", "stopped", "debounced", "cancelled in a group", "limited", "too costly", "held", "output", "next", "grown", "beyond the batch",
-		"back-off ended", "delay ended", "debounce ended", "promoted",
+		"back-off ended", "delay ended", "debounce ended", "promoted", "limited by a further window", "limited by a shared limit", "limited by a tenant's limit", "held by another group",
 	} {
 		if seen[event] == 0 && seeds >= 12 && !t.Failed() {
 			t.Errorf("no seed had the event %q", event)
@@ -92,6 +92,9 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
 	if m.first().Config().FeatureLevel >= LevelTenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
+		if addLevelTenantsLimits(c, &cmp.Or(m.groups[c.ID], &modelGroup{}).cfg, m.rng); c.FairBy != "owner" {
+			c.TenantLimits = nil // the model does not follow the tenants that metadata names
+		}
 	}
 }
 

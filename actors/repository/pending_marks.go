@@ -45,7 +45,9 @@ func (m *Machine) freeLane(g *state.Group, r *state.Repo, l *state.Lane) error {
 			continue
 		}
 		if leased {
-			m.revokeLease(g, r, l, revokeCauseOf(kind), 0)
+			if err := m.revokeLease(g, r, l, revokeCauseOf(kind), 0); err != nil {
+				return err
+			}
 		}
 		if blocked {
 			l.BlockedSeq = 0

@@ -270,10 +270,11 @@ type Revocation struct {
 // revokeLease ends the lane's lease, if it has one, as if the worker had released it: no attempt is
 // counted, and the lane can be granted again at once. Call it before moving the lane's cursors.
 // Otherwise a late settlement of the skipped packets would count as a repetition and succeed.
-func (m *Machine) revokeLease(g *state.Group, r *state.Repo, l *state.Lane, cause RevokeCause, seq Seq) {
+func (m *Machine) revokeLease(g *state.Group, r *state.Repo, l *state.Lane, cause RevokeCause, seq Seq) error {
 	if l.Token == 0 {
-		return
+		return nil
 	}
 	m.eff.Results.Revoked = append(m.eff.Results.Revoked, Revocation{g.Cfg.ID, r.ID, l.Token, l.Session, cause, seq})
-	_, _ = m.endLease(g, r, l, &Settle{Kind: SettleRelease}) // a release reads nothing, so it cannot fail
+	_, err := m.endLease(g, r, l, &Settle{Kind: SettleRelease})
+	return err
 }

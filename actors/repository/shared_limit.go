@@ -43,7 +43,8 @@ func (m *Machine) leavePool(g *state.Group) error {
 
 // followLimits adapts a group's account to its new settings.
 func (m *Machine) followLimits(g *state.Group) error {
-	if g.Cfg.Joins != 0 { // open the account now, because another group's settlement may put this group on hold
+	// Open the account now. Its loan must record Joins, and another group's settlement may put this group on hold.
+	if g.Cfg.Joins != 0 || g.Cfg.Shared != nil {
 		if err := m.openAccount(g); err != nil {
 			return err
 		}

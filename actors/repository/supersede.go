@@ -104,17 +104,17 @@ func (s *supersession) compare(v *record.Valued) error {
 	known := len(newest)
 	newest = slices.DeleteFunc(newest, func(x *record.Valued) bool { return x.Seq == v.Seq })
 	if successor := state.SuccessorIn(newest, v); successor != nil {
-		if s.supersede(v, successor); len(newest) < known {
+		if err = s.supersede(v, successor); len(newest) < known {
 			s.m.linkPeers(s.g, s.r, newest)
 		}
-		return nil
+		return err
 	}
 	peers := []*record.Valued{v}
 	for _, x := range newest {
-		if v.Outdates(x) {
-			s.supersede(x, v)
-		} else {
+		if !v.Outdates(x) {
 			peers = append(peers, x)
+		} else if err := s.supersede(x, v); err != nil {
+			return err
 		}
 	}
 	s.m.linkPeers(s.g, s.r, peers)
@@ -137,14 +137,16 @@ func (m *Machine) linkPeers(g *state.Group, r *state.Repo, peers []*record.Value
 }
 
 // supersede replaces the old packet with its successor and records the outcome, unless the old packet cannot leave the lane yet.
-func (s *supersession) supersede(old, successor *record.Valued) {
+func (s *supersession) supersede(old, successor *record.Valued) error {
 	m, g, r, l := s.m, s.g, s.r, s.l
 	leased := l.LeaseCovers(old.Priority, old.Seq)
 	if s.deferred || leased && !g.Cfg.StopSuperseded || !m.mayBeSuperseded(l, old) {
-		return
+		return nil
 	}
 	if leased {
-		m.revokeLease(g, r, l, RevokedBySuccessor, old.Seq)
+		if err := m.revokeLease(g, r, l, RevokedBySuccessor, old.Seq); err != nil {
+			return err
+		}
 	} else if !s.afterLease && l.BlockedSeq != old.Seq { // the successor inherits the waiting time only from an undelivered packet
 		successor.SinceMs = min(successor.SinceMs, old.SinceMs)
 	}
@@ -161,6 +163,7 @@ func (s *supersession) supersede(old, successor *record.Valued) {
 	s.gone[old.Priority] = append(s.gone[old.Priority], old.Seq)
 	m.storeUnprocessed(g, r, []Seq{old.Seq}, record.Outcome{Skipped: byte(state.SkippedBySuccessor), Successor: successor.Seq})
 	m.wakeCallers(g, r, old.Seq)
+	return nil
 }
 
 // mayBeSuperseded is always true from LevelCombined on. Below that level, a packet that blocks or has blocked its lane is never superseded.

@@ -130,7 +130,9 @@ func (x *laneMover) moveForward() (done bool, err error) {
 	for n < len(list) && x.mark.Passes(&list[n]) {
 		n++
 	}
-	x.releaseHead()
+	if err := x.releaseHead(); err != nil {
+		return false, err
+	}
 	x.skip(list[:n])
 	before := m.rewrittenPackets
 	err = m.advanceCursor(g, r, l, priority, list[n-1].Info.Seq)
@@ -155,18 +157,19 @@ func (x *laneMover) skip(list []record.Packet) {
 
 // releaseHead ends the lease or the block of the priority's head, before another packet becomes the
 // head. A dead letter that blocked the lane stays.
-func (x *laneMover) releaseHead() {
-	x.revokeLease()
+func (x *laneMover) releaseHead() error {
 	if x.l.BlockedPriority == x.priority {
 		x.l.BlockedSeq = 0
 	}
+	return x.revokeLease()
 }
 
 // revokeLease ends the lane's lease if it is on the priority that is being moved.
-func (x *laneMover) revokeLease() {
-	if x.l.LeasePriority == x.priority {
-		x.m.revokeLease(x.g, x.r, x.l, revokeCauseOf(x.mark.Kind), 0)
+func (x *laneMover) revokeLease() error {
+	if x.l.LeasePriority != x.priority {
+		return nil
 	}
+	return x.m.revokeLease(x.g, x.r, x.l, revokeCauseOf(x.mark.Kind), 0)
 }
 
 // moveBack makes the stored packets from the mark's time on wait again, newest first.
@@ -208,7 +211,9 @@ func (x *laneMover) waitAgain(cursor Seq, list []record.Packet) error {
 // comes. Parking ends, because it would turn these packets into dead letters.
 func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 	m, l := x.m, x.l
-	x.releaseHead()
+	if err := x.releaseHead(); err != nil {
+		return err
+	}
 	if l.ParkThrough != 0 {
 		m.endParking(x.g, x.r, l)
 	}
@@ -253,7 +258,7 @@ func (x *laneMover) takeFound(floor Seq) (done bool, err error) {
 	case len(list) > 0:
 		err = x.rewind(min(low, l.Cursors[priority]), list)
 	case more && low < l.Cursors[priority]: // only the progress
-		x.revokeLease()
+		err = x.revokeLease()
 		l.Cursors[priority], l.Dirty = low, true
 		m.touchLane(x.g, r, l)
 	}

@@ -276,7 +276,9 @@ func (x *withdrawal) leaveLane(g *state.Group, l *state.Lane, priority Priority,
 		x.noteGroup(g, seq)
 	}
 	if l.LeaseCovers(priority, seq) && !invariant.Broken(invariant.CancelKeepsLease) {
-		m.revokeLease(g, r, l, RevokedByCancel, seq)
+		if err := m.revokeLease(g, r, l, RevokedByCancel, seq); err != nil {
+			return false, err
+		}
 		x.record.Leased = state.InsertSorted(x.record.Leased, g.Cfg.ID)
 	}
 	first, err := m.state.NextWaiting(g, r, l, priority, l.Cursors[priority])

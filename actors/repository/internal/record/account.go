@@ -24,11 +24,31 @@ func (a *Account) Follow(c *GroupConfig) {
 	a.Loan.Merge(Loan{Joins: c.Joins})
 }
 
-// AppendMeters appends the meters of the group's own and shared limits. Those of the first rate limit and budget are
-// included even if these are not set, as they were before LevelTenants.
-func (a *Account) AppendMeters(list Meters, c *GroupConfig) Meters {
+// WindowSet names the windows of an Account, other than the first two, that a group's settings use. It is zero below LevelTenants.
+type WindowSet struct {
+	Bits  uint32 // one for each Resource
+	Joins uint32 // MoreLimits.Joins, which identifies the shared limit
+}
+
+// WindowSet returns the windows that count a grant under these settings.
+func (c *GroupConfig) WindowSet() (s WindowSet) {
+	if c.Further == nil && c.Shared == nil {
+		return s
+	}
+	for r, limit := range c.AllLimits() {
+		if r >= kinds && limit.Most != 0 && Resource(r).HasPeriod() {
+			s.Bits, s.Joins = s.Bits|1<<r, c.Joins
+		}
+	}
+	return s
+}
+
+// AppendMeters appends the meters of the given windows, as far as the group still has them. Those of the first rate
+// limit and budget are always included, even if these are not set.
+func (a *Account) AppendMeters(list Meters, c *GroupConfig, s WindowSet) Meters {
 	for i, limit := range c.AllLimits() {
-		if r := Resource(i); r.HasPeriod() && (r < kinds || limit.Most != 0) {
+		r := Resource(i)
+		if r <= ResourceCost || limit.Most != 0 && s.Bits>>r&1 != 0 && (!r.IsShared() || s.Joins == c.Joins) {
 			list = append(list, Meter{r.Kind(), limit.Period, &a.Windows[r]})
 		}
 	}
@@ -158,4 +178,6 @@ type Charge struct {
 	Packets, Cost uint64
 	HoldEpoch     uint64 // the hold's epoch if the lease is a trial after a group hold, otherwise 0
 	Tenant        string // the tenant whose Tally counts the lease, or ""; requires LevelTenants
+	// Windows are those that were charged. A refund to a window that was added later would subtract from the charges of other leases.
+	Windows WindowSet
 }

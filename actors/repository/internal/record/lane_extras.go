@@ -21,7 +21,7 @@ type Wait struct {
 }
 
 // These numbers tag the optional fields of a lane's extras. They are stored on disk, so they must not change.
-const longestWaitSection, tenantSection, endedWaitSection, chargedTenantSection = 0x40, 0x41, 0x42, 0x43
+const longestWaitSection, tenantSection, endedWaitSection, chargedTenantSection, chargedWindowsSection = 0x40, 0x41, 0x42, 0x43, 0x44
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -43,6 +43,9 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if c.Tenant != "" {
 		b = AppendBytes(append(b, chargedTenantSection), c.Tenant)
+	}
+	if c.Windows != (WindowSet{}) {
+		b = AppendUvarints(append(b, chargedWindowsSection), c.Windows.Bits, c.Windows.Joins)
 	}
 	return AppendUvarints(append(b, 1), uint64(c.AtMs), c.Packets, c.Cost, c.HoldEpoch)
 }
@@ -66,12 +69,15 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 			d.Fail()
 		}
 	}
-	tenant := ""
+	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {
 		tenant = string(d.Bytes())
 	}
+	if d.Tag(chargedWindowsSection) {
+		windows = WindowSet{uint32(d.Uvarint()), uint32(d.Uvarint())}
+	}
 	if d.Byte() != 0 {
-		x.Charge = &Charge{int64(d.Uvarint()), d.Uvarint(), d.Uvarint(), d.Uvarint(), tenant}
+		x.Charge = &Charge{int64(d.Uvarint()), d.Uvarint(), d.Uvarint(), d.Uvarint(), tenant, windows}
 	}
 }
 
