@@ -21,7 +21,8 @@ func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 	if x.level >= LevelTenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[x.rng.IntN(3)]
 		known, _ := x.first().GroupByID(c.ID)
-		addLevelTenantsLimits(c, &known, x.rng)
+		c.Shared, c.Joins = known.Shared, known.Joins
+		addLevelTenantsLimits(c, x.rng)
 	}
 }
 

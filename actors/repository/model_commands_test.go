@@ -74,6 +74,9 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	if m.sel != nil {
 		cfg.Filter = m.anyFilter()
 	}
+	if known := m.groups[g]; known != nil {
+		cfg.Shared, cfg.Joins = known.cfg.Shared, known.cfg.Joins
+	}
 	if m.costly && (!m.grows || m.rng.IntN(5) == 0) {
 		m.addCostlySettings(&cfg)
 	}

@@ -92,7 +92,7 @@ func (m *referenceModel) addCostlySettings(c *GroupConfig) {
 	c.RatePeriodMs, c.BudgetPeriodMs = minute, minute
 	if m.first().Config().FeatureLevel >= LevelTenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[m.rng.IntN(3)]
-		if addLevelTenantsLimits(c, &cmp.Or(m.groups[c.ID], &modelGroup{}).cfg, m.rng); c.FairBy != "owner" {
+		if addLevelTenantsLimits(c, m.rng); c.FairBy != "owner" {
 			c.TenantLimits = nil // the model does not follow the tenants that metadata names
 		}
 	}

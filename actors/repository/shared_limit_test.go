@@ -50,12 +50,11 @@ func tenantLimit(tenant string, kind Resource, windows ...Limit) TenantLimit {
 	return TenantLimit{Tenant: tenant, Kind: kind, Windows: windows}
 }
 
-// addLevelTenantsLimits adds random limits to a group's new settings, for the model and for TestMixedEntries.
-func addLevelTenantsLimits(c, before *GroupConfig, rng *rand.Rand) {
+// addLevelTenantsLimits adds random limits to a group's new settings, which must have its present Shared and Joins.
+func addLevelTenantsLimits(c *GroupConfig, rng *rand.Rand) {
 	if rng.IntN(3) == 0 {
 		c.Further = &LimitSet{4: per(4, hour), 5: per(uint64(rng.IntN(2))*20, hour)}
 	}
-	c.Shared, c.Joins = before.Shared, before.Joins
 	if id := rng.Uint64N(6); id > 2 {
 		c.SetShared(&SharedLimit{ID: 1 + id/5, Limits: LimitSet{0: per(3, minute), 2: per(rng.Uint64N(3), 0), 5: per(uint64(rng.IntN(2))*9, hour)}})
 	} else {
