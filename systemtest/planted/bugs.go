@@ -275,6 +275,12 @@ var bugs = []bug{
 		pkg: "actors/repository", test: "TestLoansNeverExceedTheLimits",
 	},
 	{
+		name: "each group borrows the whole shared limit", promise: "limits",
+		file: "actors/repository/internal/view/limits.go",
+		old:  "copy(homes[i].Taken[record.SetResources:], shared.Used[:])", new: "_ = shared",
+		pkg: "actors/repository", test: "TestLoansNeverExceedASharedLimit",
+	},
+	{
 		name: "a repeated settlement publishes its next packets again", promise: "next",
 		file: "actors/repository/settle.go",
 		old:  "\tm.settled = settledRange{}\n", new: "",

@@ -69,6 +69,12 @@ const (
 	lanePromoted
 	leaseGrown
 	grantedAhead
+	furtherWindowReached
+	sharedLimitReached
+	formerMemberCounted
+	memberHeld
+	tenantLimitReached
+	tenantLimitSpread
 	actionCount
 )
 
@@ -130,6 +136,13 @@ var actionNames = [actionCount]string{
 	lanePromoted:       "lanes promoted",
 	leaseGrown:         "additions to an open lease",
 	grantedAhead:       "grants ahead that found their lease ended, and started the next",
+
+	furtherWindowReached: "grants that used up a further window",
+	sharedLimitReached:   "grants that used up a shared limit together with another group",
+	formerMemberCounted:  "grants in a window with those of a former member",
+	memberHeld:           "groups held by another group of their shared limit",
+	tenantLimitReached:   "grants that used up a tenant's limit",
+	tenantLimitSpread:    "grants that used up a tenant's limit together with another partition",
 }
 
 // actions counts each action.

@@ -78,6 +78,7 @@ type groupSpec struct {
 	version      uint64
 	paused       bool
 	resumes      uint32
+	moves        uint32 // how often an operator has changed the group's shared limit
 	notBefore    uint64 // the group is created once this many packets were sent
 }
 

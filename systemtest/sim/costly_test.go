@@ -25,9 +25,10 @@ type costlyState struct {
 	unordered map[string]*sentPacket // by repository
 	loans     []loanMessage
 	readers   []*outputReader
-	charges   map[repository.GroupID][]*chargeModel
-	dueEarly  map[packetKey]bool // the packets whose wait an operator may have ended
-	aging     bool               // true in the final phase, in which the clocks jump forward until all records have expired
+	charges   []*chargeModel
+	left      map[poolMember]int64 // the log time at which the home has ended a membership
+	dueEarly  map[packetKey]bool   // the packets whose wait an operator may have ended
+	aging     bool                 // true in the final phase, in which the clocks jump forward until all records have expired
 }
 
 type leaseID struct {
@@ -63,7 +64,10 @@ func (s settings) costly() settings {
 	}
 	s.Growing, s.Combined = r.IntN(2), oneOf(r, 0, 1, 1, 1)
 	s.Finished = s.Combined * oneOf(r, 0, 1, 1)
-	s.Tenants = s.Finished * oneOf(r, 0, 1, 1)
+	if s.Tenants = s.Finished * oneOf(r, 0, 1, 1); s.Tenants > 0 { // two groups of one namespace can share a limit
+		s.Consumers = max(s.Consumers, 3)
+		s.Workers = s.Consumers * s.Groups
+	}
 	return s
 }
 
@@ -80,6 +84,7 @@ func (w *world) completeCostly(c *repository.GroupConfig) {
 	r := newRand(w.settings.Seed ^ uint64(c.ID)<<48)
 	if w.hasTenants() {
 		c.FairBy = []string{"", "owner", "meta:branch"}[(w.settings.Seed/3+uint64(c.ID))%3]
+		defer w.completeLimits(c)
 	}
 	if w.settings.Growing > 0 && (w.settings.Seed+uint64(c.ID))%3 > 0 {
 		return // skip the settings below, because they would prevent leases from growing

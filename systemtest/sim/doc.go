@@ -13,7 +13,7 @@
 //
 // Half of the seeds give a "managed" run. Such a run uses namespaces, filters, pauses, seeks, purges, cancellations and schedules.
 // See catalog_test.go for these runs, and oraclemanaged_test.go for their checks. A third of the managed runs are also "costly"
-// runs, which use the features of level 11: see costly_test.go.
+// runs, which use the features of level 11: see costly_test.go. Those at level 15 also share limits and limit tenants: see sharedlimit_test.go.
 //
 // In a zoned run (zone_test.go), messages between zones are delayed, and zones and links fail. Such a run also changes which zones are preferred or drained.
 //

@@ -77,7 +77,7 @@ func groupOf(key string) repository.GroupID {
 	switch key[2] {
 	case 0x02, 0x05, 0x08, 0x09, 0x0a, 0x13, 0x14: // group, lane, runnable, lease, dead, again, parking
 		at = 3
-	case tableGap, tableNewest, tableBorrower, tableOutput, tableOutputPage:
+	case tableGap, tableNewest, tableBorrower, tableOutput, tableOutputPage, tableTally:
 		at = 3
 	case tableResult: // in the key, the group id follows the bucket
 		at = 7

@@ -63,7 +63,7 @@ func (e *entryCheck) grow(c *repository.Grant, r *repository.GrantResult) {
 		w.violate("lane %q of group %d: lease %d grew, while lease %d is live", repo, c.Group, r.Token, l.token)
 	case len(seqs) == 0 || len(held) > len(want) || !slices.Equal(held, want[:len(held)]):
 		w.violate("lane %q of group %d: lease %d grew to %v, %v is next", repo, c.Group, r.Token, held, want)
-	case cfg.RateLimit|cfg.Budget|cfg.MaxInFlight != 0 || cfg.NewestBy != "" || e.timeMs < e.managed.groups[c.Group].heldUntilMs:
+	case isLimited(&cfg) || cfg.NewestBy != "" || e.timeMs < e.managed.groups[c.Group].heldUntilMs:
 		w.violate("lane %q of group %d: lease %d grew despite a limit, a hold or newest only", repo, c.Group, r.Token)
 	}
 	w.trace("%s of %d grew by %v as %d", repo, c.Group, seqs, r.Token)

@@ -17,6 +17,7 @@ type leaseTable struct {
 	round     []renewal // renewals that wait for the current quorum round
 	rounds    uint64
 	groupBusy map[repository.GroupID]bool
+	claims    map[laneKey]tenantClaim // of the grants in flight
 }
 
 type laneKey struct {
@@ -46,8 +47,9 @@ type settleCommand struct {
 }
 
 type grantCommand struct {
-	cmd  repository.Grant
-	done func(res *repository.GrantResult) // res is nil if the outcome is unknown
+	cmd   repository.Grant
+	claim string                            // the tenant whose limits were checked in all partitions, or ""
+	done  func(res *repository.GrantResult) // res is nil if the outcome is unknown
 }
 
 func (d *partitionLeader) leaseDuration() time.Duration {
@@ -57,7 +59,7 @@ func (d *partitionLeader) leaseDuration() time.Duration {
 // loadLeases reads the open leases from the state and gives each a full lease duration.
 func (d *partitionLeader) loadLeases() {
 	k := &d.leaseTable
-	*k = leaseTable{leases: map[laneKey]*openLease{}, granting: map[laneKey]bool{}, groupBusy: map[repository.GroupID]bool{}}
+	*k = leaseTable{leases: map[laneKey]*openLease{}, granting: map[laneKey]bool{}, groupBusy: map[repository.GroupID]bool{}, claims: map[laneKey]tenantClaim{}}
 	var open []repository.Lease
 	d.g.w.must(d.g.part.machine.Leases(func(x repository.Lease) bool {
 		open = append(open, x)
@@ -145,6 +147,9 @@ func (d *partitionLeader) pull(x *worker, as string, again bool, give func(h *he
 		if d.granting[key] || d.leases[key] != nil {
 			continue
 		}
+		if !d.claimTenant(key) {
+			continue
+		}
 		d.grant(x, key, give)
 		return
 	}
@@ -170,18 +175,21 @@ func (d *partitionLeader) grant(x *worker, key laneKey, give func(h *heldLease))
 	cost, costOf := d.nextCost(key)
 	open := d.leases[key] // non-nil if this grant extends an existing lease
 	d.grants = append(d.grants, grantCommand{
+		claim: d.claims[key].tenant,
 		cmd: repository.Grant{
 			Group: key.group, Repo: []byte(key.repo), Session: []byte(name),
 			MaxPackets: 4, MaxBytes: 200, LeaseMs: uint32(d.g.w.settings.LeaseMs), Cost: cost, CostOf: costOf,
 		},
 		done: func(res *repository.GrantResult) {
 			delete(d.granting, key)
+			delete(d.claims, key)
 			if res != nil && res.Code == repository.Limited {
 				d.askHome(key.group, 1+d.g.w.hash%4, uint64(cost))
 			}
 			if res == nil || res.Code != repository.OK {
 				return
 			}
+			d.g.w.maybeMoveGroup(key.group)
 			if open != nil && res.Token == open.token {
 				d.onGrown(key, res, give)
 				return

@@ -72,6 +72,14 @@ func (d *partitionLeader) borrow(x *repository.Borrow, done func(*repository.Res
 	d.submit(func(b *repository.EntryBuilder) { b.AddBorrow(x) }, func(e *entryCheck) { e.learnHold(x.Group, x.Loan.Hold) }, done)
 }
 
+// resources returns the number of resources that the run's feature level has.
+func (w *world) resources() repository.Resource {
+	if w.hasTenants() {
+		return repository.Resources
+	}
+	return repository.ResourceTrials + 1
+}
+
 // askHome sends a message to the owner of a group's limits. The message says how much this partition has borrowed and used. It also
 // asks to borrow enough for the given number of additional packets, each of which has the given cost.
 func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
@@ -81,10 +89,10 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 		return
 	}
 	x := &repository.Lend{Group: id, Partition: partitionOf(d.g.id), Loan: a.Loan, Used: a.Used}
-	for r, need := range (repository.Amount{repository.ResourcePackets: 1, repository.ResourceCost: cost, repository.ResourceSlots: 1, repository.ResourceTrials: 1}) {
-		x.Want[r] = min(packets, 1)*a.Used[r] + packets*need
+	for r := range w.resources() {
+		x.Want[r] = min(packets, 1)*a.Used[r] + packets*r.Need(cost)
 	}
-	w.sendLoan(loanMessage{to: storage.RaftGroupID(a.Pool.Home(w.settings.Groups)) + 1, lend: x})
+	w.sendLoan(loanMessage{to: w.homeOf(a.Pool), lend: x})
 }
 
 // giveBack picks groups at random. For each, this partition gives up the part of the limits that it has borrowed but not used.
@@ -98,7 +106,10 @@ func (d *partitionLeader) giveBack() {
 		if _, limited := m.Allowance(c.ID, w.logNow(d.g)); !limited || r.IntN(6) > 0 {
 			continue
 		}
-		keep := oneOf(r, repository.Amount{}, repository.Amount{}, repository.Amount{1, 2, 1, 1})
+		keep, packets := repository.KeepAll, oneOf[uint64](r, 0, 0, 1)
+		for x := range w.resources() {
+			keep[x] = packets * x.Need(2)
+		}
 		d.borrow(&repository.Borrow{Group: c.ID, Keep: keep}, func(res *repository.Results) {
 			if res != nil {
 				d.askHome(c.ID, 0, 0)
@@ -122,7 +133,7 @@ func (d *partitionLeader) spreadHolds(groups []repository.GroupID) {
 // nextCost reads the cost of a lane's next packet, if its group has a budget.
 func (d *partitionLeader) nextCost(key laneKey) (cost uint32, of repository.Seq) {
 	w, m := d.g.w, d.g.part.machine
-	if c, _ := m.GroupByID(key.group); c.Budget == 0 {
+	if c, _ := m.GroupByID(key.group); !c.Counts(repository.ResourceCost) {
 		return 0, 0
 	}
 	next, err := m.NextToGrant(key.group, []byte(key.repo), false, w.logNow(d.g))

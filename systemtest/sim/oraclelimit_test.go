@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"math"
 	"slices"
 
 	"github.com/waystation/waystation/actors/repository"
@@ -11,18 +12,30 @@ import (
 // the total at each new lease. A lease stays in the total for one period of the limit, measured in the log time of the lease's
 // partition. Unless a clock jumps, that period lasts at least one period of real time.
 
-// chargeModel is one charge to a group's rate limit and budget. It is either a lease, or a packet's cost above its estimate.
+// chargeModel is one charge to a group's limits. It is either a lease, or a packet's cost above its estimate.
 type chargeModel struct {
+	poolMember
 	partition     storage.RaftGroupID
 	atMs          int64
 	packets, cost uint64
-	// These flags mark a charge that was added after the lease was granted. Only the checks of the lease's own partition include such
-	// a charge, because the other partitions may have used up their shares of the limit before they learned of the charge.
-	packetsOwed, costOwed bool
-	lane                  *laneModel // the leased lane; nil if the charge is not for a lease
-	token                 repository.Token
-	epoch                 uint64 // the partition's hold epoch at the time of the grant
-	answered              bool
+	// In a window of up to lapsedMs, the charge was added after the lease was granted. Only the checks of the lease's own partition include
+	// such a charge, because the other partitions may have used up their shares of the limit before they learned of the charge.
+	lapsedMs uint64
+	lane     *laneModel // the leased lane; nil if the charge is not for a lease
+	token    repository.Token
+	epoch    uint64 // the partition's hold epoch at the time of the grant
+	answered bool
+	tenant   string // "" if the oracle cannot tell
+	claimed  bool   // the leader has checked the tenant's limits in all partitions
+	deleted  bool   // the group was already deleted in the catalog
+}
+
+func (x *chargeModel) isOpen() bool { return x.lane != nil && x.lane.token == x.token }
+
+// ageOf returns the age of a charge by the latest time at which its partition may have judged it.
+func (w *world) ageOf(x *chargeModel) uint64 {
+	t := w.oracle.groups[x.partition]
+	return uint64(max(t.timeMs, t.managed.surveyedMs) - x.atMs)
 }
 
 // After a worker has paused a group, deliveries ramp up slowly. holdAnswers is how many leases must end as done or dead to finish the ramp.
@@ -50,49 +63,71 @@ func (e *entryCheck) learnHold(id repository.GroupID, h repository.Hold) {
 	}
 }
 
-// The charge method records a new lease. It checks that all partitions together stay within the group's limits.
-func (e *entryCheck) charge(g *consumerModel, l *laneModel, repo string) {
+// The charge method records a new lease. It checks that all partitions together stay within all limits that apply.
+func (e *entryCheck) charge(g *consumerModel, l *laneModel, repo, tenant, claim string) {
 	w, c := e.w, e.consumers[g.id]
-	l.charge = &chargeModel{partition: e.partition, atMs: e.timeMs, packets: uint64(len(l.items)), lane: l, token: l.token, epoch: g.holdEpoch}
-	for _, seq := range l.items {
-		l.charge.cost += uint64(max(e.repos[repo].bySeq[seq].cost, 1))
+	x := &chargeModel{
+		poolMember: poolMemberOf(&c), partition: e.partition, atMs: e.timeMs, packets: uint64(len(l.items)), lane: l, token: l.token, epoch: g.holdEpoch,
+		tenant: tenant, claimed: tenant != "" && claim == tenant, deleted: w.deletedGroups[g.id] != 0,
 	}
-	w.charges[g.id] = append(w.charges[g.id], l.charge)
-	if w.deletedGroups[g.id] != 0 {
+	for _, seq := range l.items {
+		x.cost += oneIf(c.Counts(repository.ResourceCost)) * uint64(max(e.repos[repo].bySeq[seq].cost, 1))
+	}
+	if l.charge, w.charges = x, append(w.charges, x); x.deleted {
 		return // skip the check, because the home partition of a deleted group may have forgotten its loans
 	}
-	var packets, cost, leases, trials, answers uint64
-	shared := false
-	for _, x := range w.charges[g.id] {
-		age, own := uint64(w.oracle.groups[x.partition].timeMs-x.atMs), x.partition == e.partition
-		if age < c.RatePeriodMs && (own || !x.packetsOwed) {
-			packets, shared = packets+x.packets, shared || !own
+	// The loans start again when the group joins or leaves a shared limit, so the other partitions' earlier charges do not count.
+	ofGroup := func(y *chargeModel) bool {
+		return y.poolMember == x.poolMember || y.group == x.group && y.partition == x.partition
+	}
+	e.checkHold(g, ofGroup)
+	for r, limit := range c.OwnLimits() {
+		full, others := e.checkLimit("its own", x, repository.Resource(r), limit, ofGroup)
+		w.count([]action{rateReached, budgetReached, slotsReached, furtherWindowReached}[min(r, 3)], full)
+		w.count(limitShared, r == 0 && slices.ContainsFunc(others, x.isElsewhere))
+	}
+	e.checkSharedLimit(&c, x)
+	e.checkTenantLimits(&c, x)
+}
+
+func (x *chargeModel) isElsewhere(y *chargeModel) bool { return y.partition != x.partition }
+
+// checkLimit checks one limit at the grant of x. It reports whether the limit is used up, and returns the charges that it has counted.
+func (e *entryCheck) checkLimit(whose string, x *chargeModel, r repository.Resource, limit repository.Limit, counts func(*chargeModel) bool) (full bool, list []*chargeModel) {
+	if limit.Most == 0 {
+		return false, nil
+	}
+	used, period := uint64(0), uint64(limit.Period)
+	for _, y := range e.w.charges {
+		n, own := oneIf(y.isOpen()), y.partition == x.partition && y.poolMember == x.poolMember
+		if r.HasPeriod() {
+			n = oneIf(e.w.ageOf(y) < period && (own || y.lapsedMs < period)) * []uint64{y.packets, y.cost}[r.Kind()]
 		}
-		if age < c.BudgetPeriodMs && (own || !x.costOwed) {
-			cost += x.cost
+		if n > 0 && counts(y) {
+			used, list = used+n, append(list, y)
 		}
-		open := x.lane != nil && x.lane.token == x.token
-		leases += oneIf(open)
-		trials += oneIf(open && x.epoch == g.holdEpoch)
-		answers += oneIf(x.answered && x.epoch == g.holdEpoch)
+	}
+	if used > limit.Most {
+		e.w.violate("group %d: %d used within %d ms, %s %s is %d", x.group, used, period, whose, r, limit.Most)
+	}
+	return used == limit.Most, list
+}
+
+// checkHold checks that a grant respects the group's hold, and the ramp-up after it.
+func (e *entryCheck) checkHold(g *consumerModel, counts func(*chargeModel) bool) {
+	var trials, answers uint64
+	for _, x := range e.w.charges {
+		if x.group == g.id && x.epoch == g.holdEpoch {
+			trials, answers = trials+oneIf(x.isOpen() && counts(x)), answers+oneIf(x.answered)
+		}
 	}
 	switch {
 	case e.timeMs < g.heldUntilMs:
-		w.violate("group %d: granted %d ms before the end of its hold", g.id, g.heldUntilMs-e.timeMs)
+		e.w.violate("group %d: granted %d ms before the end of its hold", g.id, g.heldUntilMs-e.timeMs)
 	case g.holdEpoch != 0 && answers < holdAnswers && trials > 1+answers:
-		w.violate("group %d: %d trials in flight after a hold and %d answers", g.id, trials, answers)
-	case c.RateLimit != 0 && packets > c.RateLimit:
-		w.violate("group %d: %d packets within %d ms, its rate limit is %d", g.id, packets, c.RatePeriodMs, c.RateLimit)
-	case c.Budget != 0 && cost > c.Budget:
-		w.violate("group %d: a cost of %d within %d ms, its budget is %d", g.id, cost, c.BudgetPeriodMs, c.Budget)
-	case c.MaxInFlight != 0 && leases > c.MaxInFlight:
-		w.violate("group %d: %d leases, at most %d may be in flight", g.id, leases, c.MaxInFlight)
+		e.w.violate("group %d: %d trials in flight after a hold and %d answers", g.id, trials, answers)
 	}
-	w.count(rateReached, packets > 0 && packets == c.RateLimit)
-	w.count(budgetReached, cost > 0 && cost == c.Budget)
-	w.count(slotsReached, leases == c.MaxInFlight)
-	w.count(limitShared, shared && c.RateLimit != 0)
-	w.count(trialGranted, g.holdEpoch != 0 && answers == 0)
+	e.w.count(trialGranted, g.holdEpoch != 0 && answers == 0)
 }
 
 func oneIf(b bool) uint64 {
@@ -110,17 +145,22 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 			x.cost = 0
 		}
 	}
-	if s.Cost != nil && e.consumers[s.Group].Budget != 0 {
+	if s.Cost != nil && x.cost != 0 {
 		cost := uint64(*s.Cost)
 		if cost > x.cost {
-			e.w.charges[s.Group] = append(e.w.charges[s.Group], &chargeModel{partition: e.partition, atMs: e.timeMs, cost: cost - x.cost, costOwed: true})
+			debt := *x
+			debt.atMs, debt.packets, debt.cost, debt.lapsedMs, debt.lane, debt.answered = e.timeMs, 0, cost-x.cost, math.MaxUint64, nil, false
+			e.w.charges = append(e.w.charges, &debt)
 		}
 		e.w.count(costCorrected, cost != x.cost)
 		x.cost = min(x.cost, cost)
 	}
-	if g := e.managed.groups[s.Group]; s.HoldGroup {
-		g.holdEpoch, g.heldUntilMs = max(g.holdEpoch+1, uint64(e.timeMs)), max(g.heldUntilMs, e.timeMs+int64(s.RetryAfterMs))
-		e.w.acted[holdStarted]++
+	for id, g := range e.managed.groups {
+		if s.HoldGroup && new(e.consumers[id]).Pool() == new(e.consumers[s.Group]).Pool() {
+			g.holdEpoch, g.heldUntilMs = max(g.holdEpoch+1, uint64(e.timeMs)), max(g.heldUntilMs, e.timeMs+int64(s.RetryAfterMs))
+			e.w.count(holdStarted, id == s.Group)
+			e.w.count(memberHeld, id != s.Group)
+		}
 	}
 }
 
@@ -128,20 +168,19 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 func (e *entryCheck) recharge(k laneKey, token repository.Token) {
 	l, c := e.lane(k.group, k.repo), e.consumers[k.group]
 	if x := l.charge; l.token == token && x != nil {
-		age := uint64(e.timeMs - x.atMs)
-		x.atMs, x.packetsOwed, x.costOwed = e.timeMs, x.packetsOwed || age >= c.RatePeriodMs, x.costOwed || age >= c.BudgetPeriodMs
+		x.atMs, x.lapsedMs = e.timeMs, max(x.lapsedMs, e.w.ageOf(x))
 		e.w.count(leaseRecharged, c.RateLimit|c.Budget != 0)
 	}
 }
 
-// endTooCostly models a packet that became a dead letter instead of being leased. It must be next in line, and cost more than the budget.
-func (e *entryCheck) endTooCostly(c *repository.Grant) {
+// endTooCostly models a packet that became a dead letter instead of being leased. It must be next in line, and cost more than a budget.
+func (e *entryCheck) endTooCostly(c *repository.Grant, tenant string) {
 	k := laneKey{c.Group, string(c.Repo)}
 	if !slices.Contains(e.deadWrites, deadLetterWrite{k, c.CostOf, repository.ReasonBudget}) {
 		return
 	}
 	l, p := e.lane(k.group, k.repo), e.repos[k.repo].bySeq[c.CostOf]
-	if next := e.undelivered(k.repo, l, p.priority); uint64(p.cost) <= e.consumers[k.group].Budget || len(next) == 0 || next[0] != c.CostOf {
+	if next := e.undelivered(k.repo, l, p.priority); uint64(p.cost) <= smallestBudget(new(e.consumers[k.group]), tenant) || len(next) == 0 || next[0] != c.CostOf {
 		e.w.violate("%s costs %d and is a dead letter of group %d, where %v wait", p, p.cost, k.group, next)
 	}
 	e.checkPolicyAllowsGrant(e.w, k.group, k.repo, l)

@@ -32,6 +32,7 @@ const (
 	tableOutput       = 0x2a
 	tableOutputPage   = 0x2b
 	tableFinished     = 0x2f
+	tableTally        = 0x30
 )
 
 // allPackets is a limit above the packets of any run.
@@ -46,6 +47,7 @@ type managedModel struct {
 	revision     uint64           // of the schedules
 	lastTimes    map[uint64]int64 // by schedule, including deleted ones
 	erased       []erasedPacket
+	surveyedMs   int64 // the latest time for which a leader has read a tenant's use
 	healedMs     int64 // the log time at which the faults ended
 
 	finished    map[string]string // the key of each finished repository
@@ -144,7 +146,7 @@ func (o *oracle) checkManaged(g *raftGroup, index uint64, x *proposedEntry, eff 
 	}
 	e.expire(func(y *expiry) bool { return !e.isLeased(y.laneKey, y.seq) && !isGranted(x, e.res, y) })
 	for i := range x.grants {
-		e.grant(&x.grants[i].cmd, &e.res.Grants[i])
+		e.grant(x, i)
 	}
 	for i := range e.res.Revoked {
 		if x := &e.res.Revoked[i]; x.Cause != repository.RevokedBySuccessor {
@@ -269,12 +271,13 @@ func (e *entryCheck) checkExpiries() {
 	}
 }
 
-func (e *entryCheck) grant(c *repository.Grant, r *repository.GrantResult) {
+func (e *entryCheck) grant(x *proposedEntry, i int) {
+	c, r := &x.grants[i].cmd, &e.res.Grants[i]
 	w, g, repo := e.w, e.managed.groups[c.Group], string(c.Repo)
 	paused := e.consumers[c.Group].Paused
 	e.supersede(laneKey{c.Group, repo}, 0)
 	if r.Code != repository.OK {
-		e.endTooCostly(c)
+		e.endTooCostly(c, e.tenantOf(x, c))
 		w.trace("%q of %d not granted: code %d", repo, c.Group, r.Code)
 		w.count(grantPaused, paused)
 		return
@@ -295,7 +298,7 @@ func (e *entryCheck) grant(c *repository.Grant, r *repository.GrantResult) {
 	w.count(grantedAhead, c.Grows != 0)
 	e.checkGrant(w, e.index, c, r)
 	if w.settings.Costly > 0 {
-		e.charge(g, l, repo)
+		e.charge(g, l, repo, e.tenantOf(x, c), x.grants[i].claim)
 	}
 	for i, seq := range l.items {
 		e.checkNewest(laneKey{c.Group, repo}, &r.Packets[i])
@@ -379,6 +382,9 @@ func (e *entryCheck) dropNamespace(id namespace.ID) {
 func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 	if old, ok := e.consumers[c.ID]; ok {
 		if c.Version > old.Version {
+			if c.Joins != old.Joins {
+				e.leavePool(&old)
+			}
 			e.consumers[c.ID] = *c
 			e.learnResumes(c)
 		}
@@ -390,6 +396,8 @@ func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 	}
 	e.noteReleased() // this entry may also have deleted a group, and so released packets that match the new group
 	e.consumers[c.ID], e.managed.groups[c.ID] = *c, g
+	// A deleted group that is created again has forgotten its charges, and may return the share that they use.
+	e.w.charges = slices.DeleteFunc(e.w.charges, func(x *chargeModel) bool { return x.group == c.ID && x.partition == e.partition })
 	e.learnResumes(c)
 	past := c.Start != repository.StartLatest && c.StartMs <= e.timeMs
 	for _, repo := range e.w.repos(int(e.partition)) {
@@ -421,6 +429,7 @@ func (e *entryCheck) dropGroup(id repository.GroupID) {
 			f.orphaned = f.orphaned || f.taken
 		}
 	}
+	e.leavePool(new(e.consumers[id]))
 	e.recordDroppedGroup(e.w, id)
 	delete(e.managed.groups, id)
 	e.managed.dropped[id], e.droppedNow = true, append(e.droppedNow, g)

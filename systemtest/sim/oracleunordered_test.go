@@ -86,8 +86,8 @@ func (e *entryCheck) forget(repo string) {
 	e.w.acted[repoForgotten]++
 }
 
-// leftoverCostly describes a stored record that should have expired by the end of the run, or returns "". It looks for records of superseding
-// and of live output. It also looks for records of unordered packets that are gone: no longer stored, and not dead letters.
+// leftoverCostly describes a stored record that should have expired by the end of the run, or returns "". It looks for records of superseding,
+// tallies and live output. It also looks for records of unordered packets that are gone: no longer stored, and not dead letters.
 func (t *groupModel) leftoverCostly(w *world, g storage.RaftGroupID) string {
 	// The same name exists in two namespaces, and a search for "r" also finds the other namespace's "r". So require that both are gone.
 	gone := slices.DeleteFunc(w.liveRepos(int(g)), func(repo string) bool {
@@ -95,7 +95,7 @@ func (t *groupModel) leftoverCostly(w *world, g storage.RaftGroupID) string {
 		return !isUnordered(repo) || t.holdsPacket(repo) || t.holdsPacket(w.catalog.second().Qualify(plain))
 	})
 	for _, key := range slices.Sorted(maps.Keys(t.kv)) {
-		if key[2] >= tableGap && key[2] <= tableOutputPage && key[2] != tableBorrower {
+		if key[2] >= tableGap && key[2] <= tableOutputPage && key[2] != tableBorrower || key[2] == tableTally {
 			return fmt.Sprintf("partition %d still has the record %q", g, key)
 		}
 		for _, repo := range gone {

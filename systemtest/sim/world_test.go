@@ -165,7 +165,7 @@ func newWorld(s settings) *world {
 		w.catalog = newCatalog(w)
 	}
 	if s.Costly > 0 {
-		w.costlyState = costlyState{plans: map[leaseID]*workPlan{}, dueEarly: map[packetKey]bool{}, unordered: map[string]*sentPacket{}, charges: map[repository.GroupID][]*chargeModel{}}
+		w.costlyState = costlyState{plans: map[leaseID]*workPlan{}, dueEarly: map[packetKey]bool{}, unordered: map[string]*sentPacket{}, left: map[poolMember]int64{}}
 	}
 	w.oracle = newOracle(w)
 	for i := 1; i < n; i++ {
