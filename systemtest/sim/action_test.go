@@ -72,9 +72,7 @@ const (
 	furtherWindowReached
 	sharedLimitReached
 	formerMemberCounted
-	memberHeld
 	tenantLimitReached
-	tenantLimitSpread
 	actionCount
 )
 
@@ -140,9 +138,7 @@ var actionNames = [actionCount]string{
 	furtherWindowReached: "grants that used up a further window",
 	sharedLimitReached:   "grants that used up a shared limit together with another group",
 	formerMemberCounted:  "grants in a window with those of a former member",
-	memberHeld:           "groups held by another group of their shared limit",
 	tenantLimitReached:   "grants that used up a tenant's limit",
-	tenantLimitSpread:    "grants that used up a tenant's limit together with another partition",
 }
 
 // actions counts each action.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -102,11 +103,13 @@ func (d *partitionLeader) giveBack() {
 		return // stop proposing once all work is done, so that the run can end
 	}
 	r := newRand(w.hash)
+	// Several borrowers can each hold a part of what all of them need. A real home prevents that. Here all regularly give back together.
+	together := w.hasTenants() && w.catalog.healing && w.now/time.Second%4 == 0
 	for _, c := range m.Groups() {
-		if _, limited := m.Allowance(c.ID, w.logNow(d.g)); !limited || r.IntN(6) > 0 {
+		if _, limited := m.Allowance(c.ID, w.logNow(d.g)); !limited || r.IntN(6) > 0 && !together {
 			continue
 		}
-		keep, packets := repository.KeepAll, oneOf[uint64](r, 0, 0, 1)
+		keep, packets := repository.KeepAll, oneOf(r, 0, 0, oneIf(!together))
 		for x := range w.resources() {
 			keep[x] = packets * x.Need(2)
 		}

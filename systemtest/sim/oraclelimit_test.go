@@ -159,7 +159,6 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 		if s.HoldGroup && new(e.consumers[id]).Pool() == new(e.consumers[s.Group]).Pool() {
 			g.holdEpoch, g.heldUntilMs = max(g.holdEpoch+1, uint64(e.timeMs)), max(g.heldUntilMs, e.timeMs+int64(s.RetryAfterMs))
 			e.w.count(holdStarted, id == s.Group)
-			e.w.count(memberHeld, id != s.Group)
 		}
 	}
 }

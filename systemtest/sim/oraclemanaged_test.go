@@ -411,7 +411,9 @@ func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 		}
 	}
 	e.w.progress++
-	e.w.trace("group %d made: %+v", c.ID, *c)
+	shown := *c
+	shown.Further, shown.Shared = nil, nil // an address in the trace would make the run unrepeatable
+	e.w.trace("group %d made: %+v", c.ID, shown)
 }
 
 // dropGroup deletes a group. Its removal releases the packets that waited for it.

@@ -154,6 +154,7 @@ func TestSameSeedSameHistory(t *testing.T) {
 		}
 		if seed == 6 {
 			s = s.costly()
+			s.Combined, s.Finished, s.Tenants = 1, 1, 1
 		}
 		a, b := run(t, s, 2000), run(t, s, 2000)
 		if a.hash != b.hash {

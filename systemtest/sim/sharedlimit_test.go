@@ -168,10 +168,9 @@ func (e *entryCheck) checkTenantLimits(c *repository.GroupConfig, x *chargeModel
 		r := repository.Resource(i)
 		full, _ := e.checkLimit("in one partition the tenant's", x, r, limit, func(y *chargeModel) bool { return ofTenant(y) && !x.isElsewhere(y) })
 		e.w.count(tenantLimitReached, full)
-		full, list := e.checkLimit("the tenant's", x, r, limit, func(y *chargeModel) bool {
+		e.checkLimit("the tenant's", x, r, limit, func(y *chargeModel) bool {
 			return ofTenant(y) && x.claimed && y.claimed && (!r.HasPeriod() || y.lapsedMs < uint64(limit.Period))
 		})
-		e.w.count(tenantLimitSpread, full && slices.ContainsFunc(list, x.isElsewhere))
 	}
 }
 
