@@ -69,6 +69,10 @@ const (
 	lanePromoted
 	leaseGrown
 	grantedAhead
+	furtherWindowReached
+	sharedLimitReached
+	formerMemberCounted
+	tenantLimitReached
 	actionCount
 )
 
@@ -130,6 +134,11 @@ var actionNames = [actionCount]string{
 	lanePromoted:       "lanes promoted",
 	leaseGrown:         "additions to an open lease",
 	grantedAhead:       "grants ahead that found their lease ended, and started the next",
+
+	furtherWindowReached: "grants that used up a further window",
+	sharedLimitReached:   "grants that used up a shared limit together with another group",
+	formerMemberCounted:  "grants in a window with those of a former member",
+	tenantLimitReached:   "grants that used up a tenant's limit",
 }
 
 // actions counts each action.
