@@ -113,7 +113,7 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 		return true
 	}
 	cost, _ := d.nextCost(key)
-	own := tenantClaim{w.tenantOfLane(d.g.part.machine, &c, key.repo), lease.TenantClaim{Rank: lease.ClaimRank(w.logNow(d.g), partitionOf(d.g.id)), Cost: uint64(max(cost, 1))}}
+	own := tenantClaim{w.tenantOfLane(d.g.part.machine, &c, key.repo), lease.TenantClaim{Cost: uint64(max(cost, 1))}}
 	var use repository.Use
 	var others []lease.TenantClaim
 	for id := 1; id <= w.settings.Groups; id++ {
@@ -125,7 +125,7 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 		w.must(err)
 		use.Add(&part)
 		t.managed.surveyedMs = max(t.managed.surveyedMs, w.logNow(g))
-		for k, x := range g.leader.claims { // the order does not matter, because all these claims have the rank 0
+		for k, x := range g.leader.claims { // the order does not matter, because all these claims are announced
 			if k.group == key.group && x.tenant == own.tenant {
 				others = append(others, x.TenantClaim)
 			}
@@ -134,7 +134,7 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 	if !lease.JudgeClaims(new(c.LimitsOf(own.tenant)), &use, []lease.TenantClaim{own.TenantClaim}, others)[0].Fits {
 		return false
 	}
-	own.Rank = 0
+	own.Urgency = lease.Announced
 	d.claims[key] = own
 	return true
 }
