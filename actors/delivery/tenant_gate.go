@@ -231,10 +231,11 @@ func (t *tenantGate) snapshot(claims []*tenantClaim) (list []lease.TenantClaim) 
 // endRound proposes the grants that fit, and parks or unparks the tenants of the other claims.
 func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]lease.TenantVerdict) {
 	var refused []*grantOp
+	var fitting []*tenantClaim
 	for _, c := range due {
 		switch v, op := verdicts[c], c.op; {
 		case op == nil && (v.Fits || v.TooCostly):
-			t.unpark(c)
+			fitting = append(fitting, c)
 		case op == nil:
 			t.wait(c, v, verdicts == nil)
 		case v.Fits:
@@ -246,6 +247,9 @@ func (t *tenantGate) endRound(due []*tenantClaim, verdicts map[*tenantClaim]leas
 	}
 	for _, op := range slices.Backward(refused) { // backwards, because each lane goes to the front
 		op.refuseForTenant()
+	}
+	for _, c := range fitting { // last, because a refused grant would park the tenant again, and no claim would be left to end that
+		t.unpark(c)
 	}
 }
 

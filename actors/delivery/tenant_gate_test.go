@@ -200,3 +200,16 @@ func TestCostlyPacketDoesNotBlockItsTenantsHigherPriorities(t *testing.T) {
 		testkit.Equal(t, "the costly one, an hour later", len(w.workFor(65*time.Minute)), 1)
 	})
 }
+
+// A lane that has waited for the group's limit is picked even while its tenant is parked.
+func TestNoTenantIsForgottenUnderTheGroupsLimit(t *testing.T) {
+	for groupRate := range uint64(4) {
+		withTenants(t, tenantLimit("*", repository.ResourcePackets, 2, 0), func(t *testing.T, d *deliveryHarness) {
+			d.update(func(c *repository.GroupConfig) { c.Budget = 3 + groupRate })
+			for _, tenant := range []string{"a/", "b/", "c/"} {
+				d.sendEach(12, 8, wire.PacketFields{RepoID: tenant})
+			}
+			testkit.Equal(t, "packets", len(d.open(SessionConfig{Credit: 8}).workFor(3*time.Minute)), 3*12*8)
+		})
+	}
+}
