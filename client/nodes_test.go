@@ -109,25 +109,28 @@ func TestCallOutlivesAllNodesThatItBeganWith(t *testing.T) {
 	})
 }
 
+// On the real clock, a busy machine can make the second node look nearer, and the client then never asks the first.
 func TestClientLeavesANodeThatSaysNothing(t *testing.T) {
-	var hung atomic.Bool
-	stop := make(chan struct{})
-	a := relay(t, func(r *fakerelay.Relay) {
-		r.OnAnswer = func(int) error {
-			hung.Store(true)
-			<-stop
-			return nil
+	testkit.Bubble(t, func(t *testing.T) {
+		var hung atomic.Bool
+		stop := make(chan struct{})
+		a := relay(t, func(r *fakerelay.Relay) {
+			r.OnAnswer = func(int) error {
+				hung.Store(true)
+				<-stop
+				return nil
+			}
+		})
+		t.Cleanup(func() { close(stop) })
+		b := relay(t, nil)
+		c := dialNodes(t, "a:1,b:1", map[string]*fakerelay.Relay{"a:1": a, "b:1": b}, func(c *config) {
+			c.connections, c.failoverTimeout = 1, 100*time.Millisecond
+		})
+		if _, err := c.Publish(within(t), &Packet{RepoID: "r", Content: []byte("1")}); err != nil {
+			t.Fatal(err)
+		}
+		if n := len(b.Packets("r")); n != 1 || !hung.Load() {
+			t.Errorf("the other node has %d packets; the first one was asked: %v", n, hung.Load())
 		}
 	})
-	t.Cleanup(func() { close(stop) })
-	b := relay(t, nil)
-	c := dialNodes(t, "a:1,b:1", map[string]*fakerelay.Relay{"a:1": a, "b:1": b}, func(c *config) {
-		c.connections, c.failoverTimeout = 1, 100*time.Millisecond
-	})
-	if _, err := c.Publish(within(t), &Packet{RepoID: "r", Content: []byte("1")}); err != nil {
-		t.Fatal(err)
-	}
-	if n := len(b.Packets("r")); n != 1 || !hung.Load() {
-		t.Errorf("the other node has %d packets; the first one was asked: %v", n, hung.Load())
-	}
 }
