@@ -79,6 +79,9 @@ var placeholders = map[string][]string{
 	"KEY=VALUE":     {"string", "stringArray", "stringToString"},
 	"KIND=DURATION": {"stringToString"},
 	"TENANT=N":      {"stringToString"},
+	"[TENANT=]N":    {"stringArray"},
+	"[TENANT=]RATE": {"stringArray"},
+	"RATE":          {"string"},
 	"NAME=PERCENT":  {"string"},
 }
 
