@@ -69,7 +69,8 @@ func TestCopiedFolder(t *testing.T) {
 	copied := dataDir(t)
 	testkit.NoError(t, os.CopyFS(copied, os.DirFS(dir)))
 	second = start(t, dir, joining(first, "second"))
-	says(t, refusal(t, "--data-dir", copied, "--join", first.Addresses.Gossip, "--name", "second"), "copy of this data folder", "--data-dir")
+	// Either gossip or a peer notices the copy first, and their messages differ.
+	says(t, refusal(t, "--data-dir", copied, "--join", first.Addresses.Gossip, "--name", "second"), "a copy of this", "--data-dir")
 	if got := second.publish("acme/api", "x"); got.Sequence != "1" {
 		t.Errorf("receipt %+v", got)
 	}
