@@ -147,6 +147,15 @@ func (n *node) serves() (refused error) {
 	return refused
 }
 
+// turnedAway returns why the cluster has refused the node. The refusal may arrive just after the node has opened its ports.
+func (n *node) turnedAway() error {
+	n.t.Helper()
+	if err := n.serves(); err != nil {
+		return err
+	}
+	return n.end()
+}
+
 // ran returns why the node has ended by itself; nil if it runs.
 func (n *node) ran() error {
 	select {
