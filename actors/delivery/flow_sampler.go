@@ -110,10 +110,9 @@ func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 
 // sampleLimits adds the use of the group's rate limit and budget with the shortest period.
 func (f *FlowSampler) sampleLimits(id repository.GroupID, own repository.LimitSet, s *flowSample) {
-	shortest := func(kind repository.Resource) repository.Resource { return append(own.Positions(kind), kind)[0] }
 	for _, pl := range f.d.leaders {
 		_, a := pl.limitStatus(id)
-		if packets, cost := a.Used[shortest(repository.ResourcePackets)], a.Used[shortest(repository.ResourceCost)]; packets|cost != 0 {
+		if packets, cost := a.Used[own.Shortest(repository.ResourcePackets)], a.Used[own.Shortest(repository.ResourceCost)]; packets|cost != 0 {
 			s.of(id).RateUsed += packets
 			s.of(id).BudgetUsed += cost
 		}

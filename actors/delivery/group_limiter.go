@@ -36,8 +36,8 @@ type throttledSession struct {
 // that has a longer period is not paced, because API providers allow such a limit to be used in one burst.
 func pacedRate(c *repository.GroupConfig) uint64 {
 	own := c.OwnLimits()
-	if list := own.Windows(repository.ResourcePackets); len(list) > 0 && list[0].Period <= 1000 {
-		return list[0].Most
+	if limit := own[own.Shortest(repository.ResourcePackets)]; limit.Period <= 1000 {
+		return limit.Most
 	}
 	return 0
 }

@@ -140,13 +140,11 @@ func (l *lender) run() {
 // homes returns the loans of all groups of the pool. The caller holds l.mu.
 func (l *lender) homes(m *repository.View) ([]repository.Home, error) {
 	for key := range l.callers {
-		switch c, known := m.GroupByID(key.group); {
-		case known && c.Pool() == l.pool:
-			if homes, err := m.Homes(key.group, l.pl.service.cfg.NowMs()); len(homes) > 0 || err != nil {
-				return homes, err
-			}
-		case known:
+		if c, known := m.GroupByID(key.group); known && c.Pool() != l.pool { // the group has moved to another home
 			continue
+		}
+		if homes, err := m.Homes(key.group, l.pl.service.cfg.NowMs()); len(homes) > 0 || err != nil {
+			return homes, err
 		}
 		if l.pool.Shared == 0 { // the group is not active here yet, so nothing is free
 			return []repository.Home{{Group: key.group}}, nil

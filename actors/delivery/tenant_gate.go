@@ -23,7 +23,7 @@ import (
 //  3. A grant that fits is proposed. Its claim counts until the grant is applied, and the tally has taken over.
 //  4. Any other grant fails. Its lane goes back, and the window parks the tenant. One claim stays for that partition.
 //  5. Later rounds check the waiting claim. Once it fits, the window shows the tenant's lanes again. The next grant
-//     takes over the claim's urgency.
+//     inherits the claim's urgency.
 //
 // The goroutine runs only while there are claims.
 type tenantGate struct {

@@ -52,7 +52,7 @@ func (f *Facts) limitStatus() (s Status, ok bool) {
 // Paced returns the Limit of a group whose deliveries are being spread evenly over each second.
 func Paced(g *repository.GroupConfig) Limit {
 	own := g.OwnLimits()
-	return Limit{Waits: true, Resource: append(own.Positions(repository.ResourcePackets), repository.ResourcePackets)[0]}
+	return Limit{Waits: true, Resource: own.Shortest(repository.ResourcePackets)}
 }
 
 // limitOwner describes the group, tenant or shared limit to which an exhausted limit belongs.

@@ -12,7 +12,7 @@ import (
 // together with its own limits. All these groups have the same home, which adds up their loans (ADR 0061).
 
 // leavePool ends the loans that this partition has made to a group, before the group is deleted or moves to another
-// home. What the group had borrowed of a shared limit goes on counting for one period, because it may have been used.
+// home. What the group had borrowed of a shared limit still counts for one period, because it may have been used.
 func (m *Machine) leavePool(g *state.Group) error {
 	home, err := m.Home(g.Cfg.ID, m.state.LogTimeMs)
 	if err != nil {

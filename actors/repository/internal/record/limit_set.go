@@ -113,22 +113,26 @@ type Limit struct {
 // LimitSet holds the limits of a group, of a tenant, or those that groups share. It is indexed by Resource.
 type LimitSet [SetResources]Limit
 
-// Positions returns the positions of the limits of one kind that are set. The shortest period is first.
-func (s *LimitSet) Positions(kind Resource) (list []Resource) {
+// Shortest returns the position of the limit of one kind that has the shortest period. If none is set, it returns the
+// kind's first position.
+func (s *LimitSet) Shortest(kind Resource) Resource {
+	at := kind
 	for r := range Resource(SetResources) {
-		if r.Kind() == kind && s[r].Most != 0 {
-			list = append(list, r)
+		if r.Kind() == kind && s[r].Most != 0 && (s[at].Most == 0 || s[r].Period < s[at].Period) {
+			at = r
 		}
 	}
-	slices.SortFunc(list, func(a, b Resource) int { return cmp.Compare(s[a].Period, s[b].Period) })
-	return list
+	return at
 }
 
 // Windows returns the limits of one kind that are set. The shortest period is first.
 func (s *LimitSet) Windows(kind Resource) (list []Limit) {
-	for _, r := range s.Positions(kind) {
-		list = append(list, s[r])
+	for r := range Resource(SetResources) {
+		if r.Kind() == kind && s[r].Most != 0 {
+			list = append(list, s[r])
+		}
 	}
+	slices.SortFunc(list, func(a, b Limit) int { return cmp.Compare(a.Period, b.Period) })
 	return list
 }
 
