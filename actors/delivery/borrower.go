@@ -20,7 +20,7 @@ import (
 //  1. A session with credit picks a lane, and reserves a part of the share for the grant (session_limits.go). If the partition has
 //     borrowed enough, the remaining steps are skipped.
 //  2. Otherwise the lane waits, and the group's window is blocked: it shows no lanes, so the sessions sleep. If it is another
-//     priority's turn, a lane of that priority replaces the waiting lane (borrower_turns.go).
+//     priority's or tenant's turn, another lane replaces the waiting lane (borrower_turns.go).
 //  3. The method run sends a request to the leader of the group's home (borrower_call.go). There the lender queues the request
 //     (lender.go). The call stays open until the lender's answer changes.
 //  4. The lender lowers the amount that the other partitions may keep, so they return their unused share. The lender then lends that
@@ -129,7 +129,7 @@ func (b *borrower) run() {
 		b.mu.Lock()
 		b.woken = false
 		b.mu.Unlock()
-		changed, ready := b.chooseWaiting()
+		changed, ready := b.chooseWaiting(call.answer)
 		if now := b.pl.service.mono(); changed || now-checkedAt >= recheckHead {
 			checkedAt = now
 			b.recheckWaiting(changed)
@@ -271,7 +271,7 @@ func (b *borrower) updateWindow() {
 		if w.blocked = blocked; reroute { // the variant's lanes are reloaded from the ready index
 			w.clearVariantLanes()
 			if served != "" {
-				w.routeToVariant(served, repository.PriorityHigh) // use high priority, so that the served lane is picked first
+				w.routeToVariant(served, "", repository.PriorityHigh) // use high priority, so that the served lane is picked first
 			}
 			w.WakeAt(pl.service.cfg.NowMs())
 		}

@@ -119,7 +119,7 @@ func (d *Service) callHome(ctx context.Context, q *peerv1.BorrowRequest) (x leas
 	}
 	x = lease.ShareAnswer{
 		Cap: amountOf(out.GetCap()), Overdrawn: out.GetOverdrawn(), Served: out.GetServed(), ByPriority: out.GetByPriority(),
-		Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks()),
+		Queued: out.GetQueued(), Lacks: repository.Resource(out.GetLacks()), Tenant: string(out.GetTenant()),
 	}
 	if err := x.Loan.Decode(out.GetLoan()); err != nil {
 		return x, fmt.Errorf("read the home's answer: %w", err)
@@ -140,9 +140,16 @@ func poolOf(q *peerv1.BorrowRequest) repository.Pool {
 
 func encodeRequest(q *lease.ShareRequest) *peerv1.BorrowRequest {
 	x := *q
+	var tenants [][]byte
+	for _, name := range x.Tenants {
+		if name != "" {
+			tenants = append(tenants, []byte(name))
+		}
+	}
 	return &peerv1.BorrowRequest{
 		SharedLimit: x.Pool.Shared, Loan: x.Loan.Append(nil), Used: x.Used[:], Need: x.Need[:], Want: x.Want[:], Cap: x.Cap[:], Overdrawn: x.Overdrawn,
 		Ticket: x.Ticket, Queued: x.Queued, Lacks: uint32(x.Lacks), Last: x.Last, Priority: uint32(x.Priority) + 1, More: x.More,
+		Tenants: tenants, Packets: x.Packets,
 	}
 }
 
@@ -151,11 +158,14 @@ func decodeRequest(q *peerv1.BorrowRequest) (x lease.ShareRequest, err error) {
 		Group: repository.GroupID(q.GetGroup()), Pool: poolOf(q),
 		Used: amountOf(q.GetUsed()), Need: amountOf(q.GetNeed()), Want: amountOf(q.GetWant()), Cap: amountOf(q.GetCap()),
 		Ticket: q.GetTicket(), Queued: q.GetQueued(), Lacks: repository.Resource(q.GetLacks()), Last: q.GetLast(),
-		Priority: repository.PriorityNormal, More: q.GetMore(),
+		Priority: repository.PriorityNormal, More: q.GetMore(), Packets: q.GetPackets(),
 		Overdrawn: q.GetOverdrawn() || q.GetPriority() == 0, // older nodes send no priority and never confirm Overdrawn, but obey their cap
 	}
 	if p := q.GetPriority(); p > 0 && p <= repository.Priorities {
 		x.Priority = repository.Priority(p - 1)
+	}
+	for i, name := range q.GetTenants()[:min(len(q.GetTenants()), lease.ListedTenants)] {
+		x.Tenants[i] = string(name)
 	}
 	err = x.Loan.Decode(q.GetLoan())
 	return x, err

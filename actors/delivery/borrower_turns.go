@@ -9,9 +9,12 @@ import (
 
 // chooseWaiting chooses the lane that goes first when the group's limits allow a grant. A lane that no connected worker can take loses that
 // place. The results say whether the choice has changed, and whether any lane would be ready without the limits.
-func (b *borrower) chooseWaiting() (changed, ready bool) {
+func (b *borrower) chooseWaiting(answer *lease.ShareAnswer) (changed, ready bool) {
 	pl := b.pl
 	var fronts lease.Fronts
+	if answer != nil {
+		fronts.Named = answer.Tenant
+	}
 	hasWorker := func(string) bool { return true }
 	pl.mu.Lock()
 	if w := pl.windows[b.group]; w != nil && !w.g.isPaused() {
@@ -21,6 +24,9 @@ func (b *borrower) chooseWaiting() (changed, ready bool) {
 		}
 		for r := range repository.Priority(repository.Priorities) {
 			fronts.Repos[r], fronts.Lanes = w.First(r, hasWorker), fronts.Lanes+w.Ready(r)
+			if w.fairness.FairBy != "" {
+				fronts.Tenants[r] = w.TenantFronts(r, hasWorker)
+			}
 		}
 		ready = w.blocked || len(w.variantLanes.names) > 0 || fronts.Repos != [repository.Priorities]string{}
 	}

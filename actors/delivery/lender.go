@@ -63,7 +63,10 @@ func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.
 	}
 	select {
 	case x := <-answer:
-		return &peerv1.BorrowResponse{Loan: x.Loan.Append(nil), Cap: x.Cap[:], Overdrawn: x.Overdrawn, Served: x.Served, ByPriority: x.ByPriority, Queued: x.Queued, Lacks: uint32(x.Lacks)}, nil
+		return &peerv1.BorrowResponse{
+			Loan: x.Loan.Append(nil), Cap: x.Cap[:], Overdrawn: x.Overdrawn, Served: x.Served,
+			ByPriority: x.ByPriority, Tenant: []byte(x.Tenant), Queued: x.Queued, Lacks: uint32(x.Lacks),
+		}, nil
 	case <-l.ctx.Done():
 		return nil, refuse.NotLeader
 	case <-ctx.Done():
@@ -173,6 +176,8 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 			}
 			homes[i] = &lease.Home{Group: h.Group, Joins: h.Blank.Joins, Limit: h.Limit, Free: h.Free(), Overdrawn: h.Overdrawn(), Account: h.Account}
 			homes[i].Limit[repository.ResourceTrials] = 0
+			c, _ := m.GroupByID(h.Group)
+			homes[i].Fairness = c.Fairness
 		}
 		var replies []lease.Reply
 		lends, replies = l.queue.Plan(homes...)

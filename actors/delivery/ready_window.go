@@ -125,12 +125,12 @@ func (w *readyWindow) divertsReady(e *repository.LaneEvent, priority repository.
 		w.g.gate.raisePriority(e.Tenant, w, e.Priority)
 		return false
 	}
-	return w.routeToVariant(e.Repo, priority)
+	return w.routeToVariant(e.Repo, e.Tenant, priority)
 }
 
 // Put is lease.ReadyWindow.Put, unless the lane is the variant's.
 func (w *readyWindow) Put(l *lease.ReadyLane) bool {
-	if w.routeToVariant(l.Repo, l.Priority) {
+	if w.routeToVariant(l.Repo, l.Tenant, l.Priority) {
 		return w.Drop(l)
 	}
 	return w.ReadyWindow.Put(l)
@@ -139,12 +139,16 @@ func (w *readyWindow) Put(l *lease.ReadyLane) bool {
 // routeToVariant queues a lane for the variant's workers if it belongs to them, and reports whether
 // it did. When their queue is full, stable workers get the lane. The caller holds the leader's
 // lock.
-func (w *readyWindow) routeToVariant(repo string, priority repository.Priority) bool {
+func (w *readyWindow) routeToVariant(repo, tenant string, priority repository.Priority) bool {
 	v := w.g.variants
 	if w.closed || w.blocked || !v.routes(repo) {
 		return false
 	}
-	there, added := w.variantLanes.push(repo, priority, w.g.service.cfg.WindowLanes)
+	l := lease.ReadyLane{Repo: repo, Priority: priority}
+	if w.fairness.FairBy != "" {
+		l.Tenant, w.variantLanes.clock.Fairness = tenant, w.g.cfg.Load().Fairness
+	}
+	there, added := w.variantLanes.push(l, w.g.service.cfg.WindowLanes)
 	if added {
 		v.readyLanes.Add(1)
 	}
@@ -154,7 +158,7 @@ func (w *readyWindow) routeToVariant(repo string, priority repository.Priority) 
 // divertToVariant moves a lane that a stable worker has picked to the variant's queue, if it
 // belongs there.
 func (w *readyWindow) divertToVariant(l *lease.ReadyLane) bool {
-	if !w.routeToVariant(l.Repo, l.Priority) {
+	if !w.routeToVariant(l.Repo, l.Tenant, l.Priority) {
 		return false
 	}
 	w.Drop(l)

@@ -86,6 +86,9 @@ func (pl *partitionLeader) admit(w *readyWindow, l *lease.ReadyLane, want, later
 		}
 	}
 	claim := lease.Claim{Repo: l.Repo, Priority: l.Priority, Cost: max(x.head.cost, 1), Packets: want, Lanes: later + int(w.readyCount()), InTurn: inTurn}
+	if w.fairness.FairBy != "" {
+		claim.Tenant = l.Tenant
+	}
 	if n, err = x.reserve(pl, w, claim, true); err == nil && n == 0 {
 		w.g.keepTurn(l.Priority)
 		x.borrower.updateWindow()

@@ -123,7 +123,7 @@ func TestTenantsWithOnePacketInFlightGetTheirPartOfASharedLimit(t *testing.T) {
 				got += x.Repo[:1]
 			}
 		}
-		if other.Wait(); min(strings.Count(got, "a"), strings.Count(got, "b")) < 8 { // usually about 33; a starved tenant gets 1 to 3
+		if other.Wait(); min(strings.Count(got, "a"), strings.Count(got, "b")) < 20 { // usually about 45; a starved tenant gets 1 to 3
 			t.Errorf("of about 230 packets, the group got %s", got)
 		}
 	})

@@ -327,11 +327,14 @@ func (pl *partitionLeader) unparkTenant(w *readyWindow, tenant string) {
 	pl.mu.Lock()
 	if w.Unpark(tenant); w.g.variants.route.Load() != nil {
 		for _, l := range w.LanesOf(tenant) {
-			w.routeToVariant(l.Repo, l.Priority)
+			w.routeToVariant(l.Repo, l.Tenant, l.Priority)
 		}
 	}
-	grown := w.updateCounts()
+	grown, blocked := w.updateCounts(), w.blocked
 	pl.mu.Unlock()
+	if blocked { // the home must learn that the tenant waits again
+		w.borrower.Load().wake()
+	}
 	w.g.wake(grown)
 }
 

@@ -80,6 +80,37 @@ func TestTenantsShareALimitByCost(t *testing.T) {
 	})
 }
 
+func TestTenantsShareALimitWhereverTheirRepositoriesAre(t *testing.T) {
+	for name, limit := range map[string]func(*repository.GroupConfig){
+		"rate":   func(c *repository.GroupConfig) { c.RateLimit, c.RatePeriodMs = 1, 10_000 },
+		"budget": func(c *repository.GroupConfig) { c.Budget, c.BudgetPeriodMs = 400, 10_000 },
+		"slots":  func(c *repository.GroupConfig) { c.MaxInFlight = 1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
+				d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelTenants })
+				d.update(func(c *repository.GroupConfig) { byOwner(c); limit(c); c.SetWeight("three", 2); c.MaxBatch = 1 })
+				d.sendEach(400, 2, wire.PacketFields{RepoID: "flood/", Cost: 250})
+				d.sendEach(3, 100, wire.PacketFields{RepoID: "three/", Cost: 250})
+				d.sendEach(1, 300, wire.PacketFields{RepoID: "one/", Cost: 250})
+				d.slowWorker(8).wantShares(t, map[string]int{"f": 60, "t": 120, "o": 60})
+			})
+		})
+	}
+}
+
+func TestTenantsShareACanary(t *testing.T) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelTenants })
+		d.update(func(c *repository.GroupConfig) { byOwner(c); c.SetWeight("paid", 3); c.Variant = all })
+		w := &slowWorker{testWorker: d.open(SessionConfig{Credit: 1, Variant: "canary"}), each: time.Second}
+		d.sendEach(500, 1, wire.PacketFields{RepoID: "flood/"})
+		w.wantShares(t, map[string]int{"f": 20})
+		d.sendEach(200, 1, wire.PacketFields{RepoID: "paid/"})
+		w.wantShares(t, map[string]int{"f": 30, "p": 90})
+	})
+}
+
 func TestNewTenantOvertakesAFlood(t *testing.T) {
 	for name, limit := range map[string]func(*repository.GroupConfig){
 		"no limit": func(*repository.GroupConfig) {},

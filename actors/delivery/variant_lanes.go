@@ -1,15 +1,20 @@
 package delivery
 
 import (
+	"cmp"
+	"sort"
+
+	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/fifo"
 )
 
-// variantLaneQueue holds a partition's ready lanes for the variant's workers, by priority and
-// without duplicates. Like the window, it is only a cache of the ready index. The partitionLeader's
+// variantLaneQueue holds a partition's ready lanes for the variant's workers, by priority, in the
+// order of their tenants' turns, and without duplicates. Like the window, it is only a cache of the ready index. The partitionLeader's
 // lock guards it.
 type variantLaneQueue struct {
-	queues      [repository.Priorities]fifo.Queue[string]
+	queues      [repository.Priorities]fifo.Queue[lease.ReadyLane]
+	clock       lease.TenantClock
 	names       map[string]struct{}
 	unannounced int  // lanes added since sessions were last woken
 	overflowed  bool // a lane did not fit
@@ -17,8 +22,8 @@ type variantLaneQueue struct {
 }
 
 // push reports whether the lane is in the queue now, and whether this call added it.
-func (a *variantLaneQueue) push(repo string, priority repository.Priority, limit int) (there, added bool) {
-	if _, there = a.names[repo]; there {
+func (a *variantLaneQueue) push(l lease.ReadyLane, limit int) (there, added bool) {
+	if _, there = a.names[l.Repo]; there {
 		return true, false
 	}
 	if len(a.names) >= limit {
@@ -28,29 +33,34 @@ func (a *variantLaneQueue) push(repo string, priority repository.Priority, limit
 	if a.names == nil {
 		a.names = map[string]struct{}{}
 	}
-	a.names[repo] = struct{}{}
+	a.names[l.Repo] = struct{}{}
 	a.unannounced++
-	a.queues[priority].Push(repo)
+	if l.Tenant != "" {
+		l.Turn = a.clock.Draw(l.Tenant, l.Priority)
+	}
+	q := &a.queues[l.Priority]
+	q.Insert(sort.Search(q.Len(), func(i int) bool { return q.Peek(i).Turn > l.Turn }), l)
 	return true, true
 }
 
-// pop removes the oldest lane of the highest priority. Every fourth turn starts at a lower
+// pop removes the first lane of the highest priority. Every fourth turn starts at a lower
 // priority, so that no priority starves.
-func (a *variantLaneQueue) pop() (repo string, priority repository.Priority, ok bool) {
+func (a *variantLaneQueue) pop() (l lease.ReadyLane, ok bool) {
 	first := repository.Priority(0)
 	if a.turn%4 == 3 {
 		first = repository.Priority(1 + a.turn/4%(repository.Priorities-1))
 	}
 	for i := range repository.Priority(repository.Priorities) {
-		priority = (first + i) % repository.Priorities
-		if q := &a.queues[priority]; q.Len() > 0 {
+		if q := &a.queues[(first+i)%repository.Priorities]; q.Len() > 0 {
 			a.turn++
-			repo = q.Pop()
-			delete(a.names, repo)
-			return repo, priority, true
+			if l = q.Pop(); l.Tenant != "" {
+				a.clock.Charge(&l, 1)
+			}
+			delete(a.names, l.Repo)
+			return l, true
 		}
 	}
-	return "", 0, false
+	return l, false
 }
 
 // rerouteLanes makes the group's window read the index again after the route has changed.
@@ -75,16 +85,17 @@ func (pl *partitionLeader) takeVariantLanes(g *consumerGroup, n int, cb *command
 	}
 	wanted := n
 	for n > 0 {
-		repo, priority, ok := w.variantLanes.pop()
+		next, ok := w.variantLanes.pop()
 		if !ok {
 			break
 		}
 		g.variants.readyLanes.Add(-1)
-		if l, free := w.Claim(repo, priority); free {
+		if l, free := w.Claim(next.Repo, next.Priority); free {
+			l.Tenant = cmp.Or(l.Tenant, next.Tenant)
 			cb.picked = append(cb.picked, pickedLane{pl, w, l, pl.term})
 			n--
 		} else {
-			w.ReadyWindow.Add(&repository.LaneEvent{Repo: repo, Priority: priority}, 0)
+			w.ReadyWindow.Add(&repository.LaneEvent{Repo: next.Repo, Tenant: next.Tenant, Priority: next.Priority}, 0)
 		}
 	}
 	if w.variantLanes.overflowed && len(w.variantLanes.names)*4 < pl.service.cfg.WindowLanes {

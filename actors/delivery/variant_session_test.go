@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -94,13 +95,13 @@ func TestVariantStopIsRepeated(t *testing.T) {
 func TestAsideLanesTakeTurns(t *testing.T) {
 	var a variantLaneQueue
 	for i := range 30 {
-		a.push(fmt.Sprint(i), repository.Priority(i/10), 30)
+		a.push(lease.ReadyLane{Repo: fmt.Sprint(i), Priority: repository.Priority(i / 10)}, 30)
 	}
-	testkit.Equal(t, "known lane when full", fmt.Sprint(a.push("0", 0, 30)), "true false")
+	testkit.Equal(t, "known lane when full", fmt.Sprint(a.push(lease.ReadyLane{Repo: "0", Priority: 0}, 30)), "true false")
 	var got []string
 	for range 9 {
-		repo, _, _ := a.pop()
-		got = append(got, repo)
+		l, _ := a.pop()
+		got = append(got, l.Repo)
 	}
 	testkit.Equal(t, "order", strings.Join(got, " "), "0 1 2 10 3 4 5 20 6")
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -350,22 +351,22 @@ func TestAsideLanesAreBounded(t *testing.T) {
 	var a variantLaneQueue
 	for i, repo := range []string{"low", "normal", "high", "high", "more"} {
 		priority := repository.Priority(max(2-i, 0))
-		there, added := a.push(repo, priority, 3)
+		there, added := a.push(lease.ReadyLane{Repo: repo, Priority: priority}, 3)
 		if there != (i < 4) || added != (i < 3) {
 			t.Errorf("push %d: there %v, added %v", i, there, added)
 		}
 	}
 	got := ""
 	for range 4 {
-		repo, _, ok := a.pop()
-		got += fmt.Sprint(repo, ok, " ")
+		l, ok := a.pop()
+		got += fmt.Sprint(l.Repo, ok, " ")
 	}
 	if got != "hightrue normaltrue lowtrue false " {
 		t.Errorf("popped %s", got)
 	}
-	a.push("low", repository.PriorityLow, 3)
-	a.push("high", repository.PriorityHigh, 3)
-	if repo, _, _ := a.pop(); repo != "low" {
-		t.Errorf("popped %s in the low ones' turn", repo)
+	a.push(lease.ReadyLane{Repo: "low", Priority: repository.PriorityLow}, 3)
+	a.push(lease.ReadyLane{Repo: "high", Priority: repository.PriorityHigh}, 3)
+	if l, _ := a.pop(); l.Repo != "low" {
+		t.Errorf("popped %s in the low ones' turn", l.Repo)
 	}
 }

@@ -53,6 +53,7 @@ type Borrower struct {
 // Claim is a request to grant a lane's first packets within the group's limits. The zero value means no request.
 type Claim struct {
 	Repo     string
+	Tenant   string // empty if the group has no tenants
 	Priority repository.Priority
 	// Cost is the cost of the first packet.
 	Cost uint32
@@ -276,9 +277,12 @@ func (b *Borrower) Request(a *repository.Allowance) ShareRequest {
 	asks := b.waiting.Repo != "" && !b.picked && !a.Held
 	if asks {
 		q.Ticket, q.Need, q.Queued, q.Lacks = b.ticket, b.waiting.need(a), b.queued, b.lacks
-		packets := uint64(1 + b.waiting.Lanes)
-		if !a.OnePerLease {
-			packets = max(packets, uint64(b.waiting.Packets))
+		if q.Packets = 1; !a.OnePerLease {
+			q.Packets = uint64(b.waiting.Packets)
+		}
+		packets := max(q.Packets, uint64(1+b.waiting.Lanes))
+		if b.waiting.Tenant != "" { // a loan for all ready lanes would take the turns of other partitions' tenants
+			packets, q.Tenants = q.Packets, b.listTenants()
 		}
 		for r, need := range q.Need {
 			if need > 0 {

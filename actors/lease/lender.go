@@ -15,27 +15,33 @@ import (
 //
 // The groups that share a limit have one Lender, and so one queue. Each partition of each group is a separate borrower.
 //
-// These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities.
+// These rules apply while all partitions have the same priority. See lender_priorities.go for mixed priorities, and
+// lender_tenants.go for groups with tenants.
 type Lender struct {
 	askers []asker
 	// These fields implement weighted turns: the priority with the lowest value in `due` goes next. virtualTime is the last turn's value.
 	virtualTime uint64
 	due         [repository.Priorities]uint64
+	tenants     map[contest]*tenantOrder
 }
 
 type asker struct {
 	partition repository.PartitionID
 	ShareRequest
 	lastNeed, lastWant repository.Amount // Need and Want of the partition's latest ticket
+	next               string            // the listed tenant that has the earliest turn
+	charged            bool              // the ticket has used its tenant's turn
 }
 
 // Put records a partition's latest request for a group. A request for a new wait (a new q.Ticket) goes to the end of the queue.
 func (l *Lender) Put(p repository.PartitionID, q *ShareRequest) {
-	x, i := asker{p, *q, q.Need, q.Want}, slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
+	x := asker{partition: p, ShareRequest: *q, lastNeed: q.Need, lastWant: q.Want}
+	i := slices.IndexFunc(l.askers, func(x asker) bool { return x.partition == p && x.Group == q.Group })
 	if i >= 0 && q.Ticket == 0 {
 		x.lastNeed, x.lastWant = l.askers[i].lastNeed, l.askers[i].lastWant
 	}
 	if i >= 0 && l.askers[i].Ticket == q.Ticket {
+		x.charged = l.askers[i].charged
 		l.askers[i] = x
 		return
 	}
@@ -53,6 +59,8 @@ type Home struct {
 	Group repository.GroupID
 	// Joins is as in the group's settings. A request with another value is not answered, until one of the two has caught up.
 	Joins uint32
+	// Fairness has the weights of the group's tenants.
+	Fairness repository.Fairness
 	// Limit holds the group's limits. After a hold, each trial packet needs a new loan, so the limit on trial packets is 0 here.
 	Limit repository.Amount
 	// Free is the part of each limit that no partition has borrowed or used.
@@ -78,6 +86,7 @@ type Reply struct {
 // command is returned only if it would change the state. Call Plan again once the commands are applied. There is one
 // Home for each group of the pool.
 func (l *Lender) Plan(homes ...*Home) (lends []repository.Lend, replies []Reply) {
+	l.orderByTenant(homes)
 	accounts := l.openAccounts(homes)
 	byPriority := hasMixedPriorities(accounts)
 	if byPriority {
@@ -85,6 +94,7 @@ func (l *Lender) Plan(homes ...*Home) (lends []repository.Lend, replies []Reply)
 	} else {
 		serveInOrder(accounts)
 	}
+	l.chargeTenants(accounts)
 	settled := setCaps(accounts, byPriority)
 	var raises []repository.Lend
 	for i := range accounts {
@@ -120,6 +130,7 @@ type account struct {
 	lack    repository.Amount // the additional share that the ticket needs
 	short   [repository.Resources]bool
 	packets uint64 // the number of packets for which serveByPriority has taken share
+	uneven  bool   // other partitions list other tenants
 }
 
 func (x *account) asks() bool { return x.lack != repository.Amount{} }
@@ -220,6 +231,9 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 			if x.short[r] {
 				supply.waiters, supply.largest = supply.waiters+1, max(supply.largest, x.Need[r])
 			}
+			// Equal caps would give each partition an equal part of a window, whoever its tenants are. Slots keep their caps,
+			// because they would stand idle during each new loan, and a tenant with few repositories needs only few.
+			supply.inTurn = supply.inTurn || byPriority || x.uneven && repository.Resource(r).HasPeriod()
 		}
 	}
 	settled = true
@@ -227,7 +241,7 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 		x := &accounts[i]
 		x.answer.Cap, x.answer.ByPriority, x.answer.Overdrawn = noCaps(), byPriority, x.stock.overdrawn
 		for r, supply := range x.stock.supplies {
-			if byPriority && supply.waiters > 0 {
+			if supply.inTurn && supply.waiters > 0 {
 				x.answer.Cap[r] = 0
 			} else if x.stock.isOverdrawn(r) || supply.waiters > 1 || supply.waiters == 1 && !x.short[r] {
 				x.answer.Cap[r] = minus(x.stock.Limit[r], supply.largest) / supply.accounts
@@ -245,11 +259,11 @@ func (x *account) mustLearnCap(r int) bool {
 
 func (x *account) reply(settled bool) Reply {
 	out := Reply{Group: x.Group, Partition: x.partition, ShareAnswer: x.answer}
-	out.Served = x.Ticket != 0 && !x.waits()
+	out.Served = x.Ticket != 0 && !x.waits() && out.Tenant == ""
 	if out.Queued = x.waits() && (settled || x.Queued); out.Queued {
 		out.Lacks = repository.Resource(slices.Index(x.short[:], true))
 	}
-	out.Due = x.Last || out.Served || out.Queued && (!x.Queued || out.Lacks != x.Lacks) || HasNews(&out.Loan, &x.Loan)
+	out.Due = x.Last || out.Served || out.Tenant != "" || out.Queued && (!x.Queued || out.Lacks != x.Lacks) || HasNews(&out.Loan, &x.Loan)
 	for r := range out.Cap {
 		out.Due = out.Due || x.mustLearnCap(r)
 	}

@@ -11,6 +11,7 @@ type supply struct {
 	unserved uint64 // those of them that ask for more and are still to be served
 	waiters  uint64 // those for which too little is free
 	largest  uint64 // the largest need of such a partition
+	inTurn   bool   // while a partition waits, the others may keep nothing, and must queue for each packet
 }
 
 // stock is what a Lender can lend to one group. The groups of a pool have the same supplies for their shared limit.

@@ -188,6 +188,19 @@ func (w *ReadyWindow) First(priority repository.Priority, accept func(repo strin
 	return ""
 }
 
+// TenantFronts returns the first lanes of the next ListedTenants tenants of a priority. It omits the lanes that the callback refuses.
+func (w *ReadyWindow) TenantFronts(priority repository.Priority, accept func(repo string) bool) (list []TenantFront) {
+	for _, p := range w.queues[priority].order.Items() {
+		if len(list) == ListedTenants {
+			break
+		}
+		if p.isReady() && accept(p.lane.Repo) {
+			list = append(list, TenantFront{p.lane.Tenant, p.lane.Repo})
+		}
+	}
+	return list
+}
+
 // maxSkips limits how often TakePreferred skips one lane, and how many lanes it examines.
 const maxSkips = 16
 

@@ -22,6 +22,10 @@ type ShareRequest struct {
 	// Priority is the highest priority among the partition's lanes. More is true if another lane will need a loan soon.
 	Priority repository.Priority
 	More     bool
+	// Tenants lists the waiting lane's tenant, and then other tenants with ready lanes. It is empty in a group without tenants.
+	// Packets is the most packets of the waiting lane's grant.
+	Tenants [ListedTenants]string
+	Packets uint64
 	// These fields repeat the lender's last answer, so that the lender can delay its reply until the answer changes.
 	Cap       repository.Amount
 	Overdrawn bool
@@ -44,6 +48,8 @@ type ShareAnswer struct {
 	Overdrawn bool
 	// ByPriority means that the limits are lent by priority, because the partitions' packets have different priorities.
 	ByPriority bool
+	// Tenant is set if it is another listed tenant's turn. The partition must ask again, for a lane of that tenant.
+	Tenant string
 	// Queued is true if the lane must wait until earlier grants stop counting against a limit. Lacks then names that limit.
 	Queued bool
 	Lacks  repository.Resource

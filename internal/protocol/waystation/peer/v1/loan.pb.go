@@ -45,7 +45,9 @@ type BorrowRequest struct {
 	More      bool   `protobuf:"varint,15,opt,name=more,proto3" json:"more,omitempty"`
 	Overdrawn bool   `protobuf:"varint,16,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
 	// SharedLimit is the id of the limit that the group shares with others, or 0.
-	SharedLimit   uint64 `protobuf:"varint,17,opt,name=shared_limit,json=sharedLimit,proto3" json:"shared_limit,omitempty"`
+	SharedLimit   uint64   `protobuf:"varint,17,opt,name=shared_limit,json=sharedLimit,proto3" json:"shared_limit,omitempty"`
+	Tenants       [][]byte `protobuf:"bytes,18,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	Packets       uint64   `protobuf:"varint,19,opt,name=packets,proto3" json:"packets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +201,20 @@ func (x *BorrowRequest) GetSharedLimit() uint64 {
 	return 0
 }
 
+func (x *BorrowRequest) GetTenants() [][]byte {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+func (x *BorrowRequest) GetPackets() uint64 {
+	if x != nil {
+		return x.Packets
+	}
+	return 0
+}
+
 // BorrowResponse is the wire form of lease.ShareAnswer.
 type BorrowResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -209,6 +225,7 @@ type BorrowResponse struct {
 	Lacks         uint32                 `protobuf:"varint,5,opt,name=lacks,proto3" json:"lacks,omitempty"`
 	ByPriority    bool                   `protobuf:"varint,6,opt,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty"`
 	Overdrawn     bool                   `protobuf:"varint,7,opt,name=overdrawn,proto3" json:"overdrawn,omitempty"`
+	Tenant        []byte                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,6 +307,13 @@ func (x *BorrowResponse) GetOverdrawn() bool {
 		return x.Overdrawn
 	}
 	return false
+}
+
+func (x *BorrowResponse) GetTenant() []byte {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
 }
 
 type NotifyBorrowerRequest struct {
@@ -629,7 +653,7 @@ var File_waystation_peer_v1_loan_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\n" +
-	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\x9c\x03\n" +
+	"\x1dwaystation/peer/v1/loan.proto\x12\x12waystation.peer.v1\"\xd0\x03\n" +
 	"\rBorrowRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -648,7 +672,9 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\bpriority\x18\x0e \x01(\rR\bpriority\x12\x12\n" +
 	"\x04more\x18\x0f \x01(\bR\x04more\x12\x1c\n" +
 	"\toverdrawn\x18\x10 \x01(\bR\toverdrawn\x12!\n" +
-	"\fshared_limit\x18\x11 \x01(\x04R\vsharedLimit\"\xbb\x01\n" +
+	"\fshared_limit\x18\x11 \x01(\x04R\vsharedLimit\x12\x18\n" +
+	"\atenants\x18\x12 \x03(\fR\atenants\x12\x18\n" +
+	"\apackets\x18\x13 \x01(\x04R\apackets\"\xd3\x01\n" +
 	"\x0eBorrowResponse\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\fR\x04loan\x12\x10\n" +
 	"\x03cap\x18\x02 \x03(\x04R\x03cap\x12\x16\n" +
@@ -657,7 +683,8 @@ const file_waystation_peer_v1_loan_proto_rawDesc = "" +
 	"\x05lacks\x18\x05 \x01(\rR\x05lacks\x12\x1f\n" +
 	"\vby_priority\x18\x06 \x01(\bR\n" +
 	"byPriority\x12\x1c\n" +
-	"\toverdrawn\x18\a \x01(\bR\toverdrawn\"_\n" +
+	"\toverdrawn\x18\a \x01(\bR\toverdrawn\x12\x16\n" +
+	"\x06tenant\x18\b \x01(\fR\x06tenant\"_\n" +
 	"\x15NotifyBorrowerRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
