@@ -151,7 +151,10 @@ func (r *Relay) listener() PartitionListener {
 	return nil
 }
 
-// Partitions lists all partitions by id. The slice must not be changed.
+// Layout returns the cluster's partitions, as far as this node knows.
+func (r *Relay) Layout() partition.Layout { return partition.Layout{Initial: r.cfg.Partitions} }
+
+// Partitions lists the live partitions in the order of their ranges. The index is not the id. The slice must not be changed.
 func (r *Relay) Partitions() []*Partition { return r.partitions }
 
 // Partition returns a partition of this node.

@@ -27,9 +27,12 @@ const (
 	// TenantsStateFormat is the format of a state, an export or a backup that may hold the records of feature level 15.
 	TenantsStateFormat = 17
 
+	// SplitStateFormat is the format of a state, an export or a backup that may hold the records of feature level 16.
+	SplitStateFormat = 18
+
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = TenantsStateFormat
+	newestStateFormat = SplitStateFormat
 )
 
 const formatFile = "FORMAT"

@@ -107,6 +107,7 @@ const (
 	LevelCombined      = record.LevelCombined
 	LevelFinished      = record.LevelFinished
 	LevelTenants       = record.LevelTenants
+	LevelSplits        = record.LevelSplits
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )

@@ -34,7 +34,7 @@ func (c *SetMap) apply(v *View, at ApplyContext) ApplyEffects {
 
 // checkPlacement returns an error if the group cannot have the replicas in g.
 func checkPlacement(v *View, g *DesiredRaftGroup) error {
-	if g.Group > RaftGroupOf(v.Cluster.Partitions-1) {
+	if g.Group != MetaGroup && (g.Group > MaxPartitions || !v.Cluster.Layout().IsLive(PartitionOf(g.Group))) {
 		return fmt.Errorf("%w: there is no such group", ErrMap)
 	}
 	for _, w := range g.Replicas {
@@ -110,6 +110,7 @@ func (c *ReportRaftGroup) apply(v *View, at ApplyContext) ApplyEffects {
 		return unchanged(v, Result{})
 	}
 	ch.putPlacement(next)
+	ch.retireParent(v)
 	if next.MatchesMap && p.Moving() {
 		ch.logOperation("group %d is as the map of generation %d wants it: voters %v, learners %v", c.Group, c.Version, c.Voters, c.Learners)
 	}

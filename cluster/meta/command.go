@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/waystation/waystation/internal/protocol/envelope"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // The command kinds. They are stored on disk: never reuse a value.
@@ -169,6 +170,9 @@ func commandDecoders() map[uint8]func(d *decoder) Command {
 		kindDropProducers:   readDropProducers,
 
 		kindPutAccess: readPutAccess, kindNoteAccessUse: readNoteAccessUse, kindAppendAudit: readAppendAudit,
+
+		kindSetDoubling: func(d *decoder) Command { return &SetDoubling{From: d.doubling(), To: d.doubling()} },
+		kindSplit:       func(d *decoder) Command { return &Split{Parent: partition.ID(d.Uint16())} },
 	}
 }
 

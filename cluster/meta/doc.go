@@ -33,6 +33,11 @@
 // seen. So when a leader reports that a replica has left, its configuration includes all changes of earlier leaders.
 // And every later leader learns that the replica is unwanted before it changes anything.
 //
+// # Splits
+//
+// The command Split replaces a sealed partition by two children in the cluster's layout. The parent keeps its replicas, but is no longer
+// placed. When the leaders of both children have reported, all of the parent's replicas become retired, and the next split may begin.
+//
 // # Namespaces
 //
 // Groups and producers are known by their stored names (package namespace). A namespace takes its number from the
@@ -51,7 +56,8 @@
 //	    1                    applied index u64
 //	    2                    cluster: id 16, name, partitions u16, hash seed u64,
 //	                         feature level u32, next replica u64, next group u32,
-//	                         producers u32, map generation u64
+//	                         producers u32, map generation u64; unless all are
+//	                         0: splits u16, doubling (target u16, limit u16)
 //	    3  node id 16        node: description, state u8 (1 joining,
 //	                         2 active, 3 draining, 4 removed), joined i64,
 //	                         changed i64, both log time in ms
@@ -61,7 +67,8 @@
 //	    5  producer name     epoch u64
 //	    6  group id u32      group: name, version u32, settings
 //	    7  raft group u32    placement: version u64, and of the last report: term
-//	                         u64, version u64, matches map u8, voters
+//	                         u64, version u64, matches map u8, voters; for the
+//	                         child of a split: first voters, first learners
 //	    8  number u64        operation: log time i64 in ms, text; the last 1,000
 //	    9  namespace u32     namespace: name, version u32, settings; 0 is the default
 //	                         namespace, stored only once it is changed
@@ -120,6 +127,8 @@
 //	  21  put access      name, id u64, version u32, new id u8, data
 //	  22  note use        count u16, each: name, id u64, time i64
 //	  23  append audit    node id 16, batch u64, count u8, each: queue, data
+//	  24  set doubling    the old doubling, the new one
+//	  25  split           partition u16
 //
 // An unknown kind or version stops the replica; the entry is never skipped. The settings of a consumer group or
 // namespace are opaque here: package actors/repository defines their encoding. A [Result] is encoded only to answer a

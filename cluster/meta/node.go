@@ -87,10 +87,12 @@ const (
 	FeatureFinished = 14
 	// FeatureTenants allows groups with tenants, `retry` and `promote` (actors/repository, LevelTenants).
 	FeatureTenants = 15
+	// FeatureSplits allows partitions to be split (actors/repository, LevelSplits).
+	FeatureSplits = 16
 )
 
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureTenants} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureSplits} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

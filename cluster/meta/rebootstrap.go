@@ -46,7 +46,7 @@ const (
 type RebootstrapResult struct {
 	Cluster Cluster
 	Records []Record
-	// Replicas has the single replica of each raft group, indexed by group id.
+	// Replicas has the single replica of each raft group, indexed by group id. It is 0 for a retired partition.
 	Replicas []storage.ReplicaID
 	// Removed lists the members that Rebootstrap removed.
 	Removed []Node
@@ -196,10 +196,11 @@ func (b *recordRewriter) addMissingGroups() {
 
 func (b *recordRewriter) addReplicas() {
 	c := &b.out.Cluster
-	for g := MetaGroup; g <= RaftGroupOf(c.Partitions-1); g++ {
+	b.out.Replicas = make([]storage.ReplicaID, RaftGroupOf(c.Layout().End()))
+	for _, g := range c.LiveGroups() {
 		r := c.NextReplica
 		c.NextReplica++
-		b.out.Replicas = append(b.out.Replicas, r)
+		b.out.Replicas[g] = r
 		b.put(replicaRecord(Replica{ID: r, Group: g, Node: b.options.Node.ID, Role: Voter, Leader: true, State: ReplicaWanted}))
 		b.put(placementRecord(Placement{Group: g, Version: c.Generation, ReportedVersion: c.Generation, MatchesMap: true, Voters: []storage.ReplicaID{r}}))
 	}

@@ -53,7 +53,11 @@ func clusterRecord(c Cluster) Record {
 	b = binary.BigEndian.AppendUint64(b, uint64(c.NextReplica))
 	b = binary.BigEndian.AppendUint32(b, c.NextGroup)
 	b = binary.BigEndian.AppendUint32(b, c.Producers)
-	return Record{tablePrefix(tableCluster), binary.BigEndian.AppendUint64(b, c.Generation)}
+	b = binary.BigEndian.AppendUint64(b, c.Generation)
+	if c.Splits > 0 || c.Doubling != (Doubling{}) {
+		b = c.Doubling.append(binary.BigEndian.AppendUint16(b, c.Splits))
+	}
+	return Record{tablePrefix(tableCluster), b}
 }
 
 func parseCluster(b []byte) (Cluster, error) {
@@ -62,6 +66,11 @@ func parseCluster(b []byte) (Cluster, error) {
 		ID: d.id(), Name: d.name(), Partitions: d.Uint16(), HashSeed: d.Uint64(), FeatureLevel: d.Uint32(),
 		NextReplica: storage.ReplicaID(d.Uint64()), NextGroup: d.Uint32(), Producers: d.Uint32(),
 		Generation: d.Uint64(),
+	}
+	if d.More() {
+		if c.Splits, c.Doubling = d.Uint16(), d.doubling(); c.Splits == 0 && c.Doubling == (Doubling{}) {
+			d.Fail()
+		}
 	}
 	return c, d.finish()
 }

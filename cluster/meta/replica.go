@@ -72,6 +72,8 @@ type Placement struct {
 	MatchesMap bool
 	// Voters are the voters in the last report, ascending.
 	Voters []storage.ReplicaID
+	// FirstVoters and FirstLearners are the configuration with which a split has created the group. They never change.
+	FirstVoters, FirstLearners []storage.ReplicaID
 }
 
 // Moving reports whether meta still waits for a report that the group matches the map.
@@ -103,6 +105,9 @@ func placementRecord(p Placement) Record {
 	b = binary.BigEndian.AppendUint64(b, p.Term)
 	b = binary.BigEndian.AppendUint64(b, p.ReportedVersion)
 	b = appendReplicas(append(b, enum.Bit[byte](p.MatchesMap)), p.Voters)
+	if len(p.FirstVoters) > 0 {
+		b = appendReplicas(appendReplicas(b, p.FirstVoters), p.FirstLearners)
+	}
 	return Record{binary.BigEndian.AppendUint32(tablePrefix(tablePlacement), uint32(p.Group)), b}
 }
 
@@ -114,6 +119,11 @@ func parsePlacement(k, b []byte) (Placement, error) {
 	p := Placement{
 		Group: storage.RaftGroupID(binary.BigEndian.Uint32(k[3:])), Version: d.Uint64(), Term: d.Uint64(), ReportedVersion: d.Uint64(),
 		MatchesMap: d.bool(), Voters: d.replicas(),
+	}
+	if d.More() {
+		if p.FirstVoters, p.FirstLearners = d.replicas(), d.replicas(); len(p.FirstVoters) == 0 {
+			d.Fail()
+		}
 	}
 	return p, d.finish()
 }

@@ -130,7 +130,7 @@ func (c *SetSchedule) apply(v *View, at ApplyContext) ApplyEffects {
 		return unchanged(v, Result{Epoch: v.Schedules.Revision}) // a retry of a command that was already applied
 	case s.ID != c.ID || s.Version != c.Version:
 		return refused(v, ErrScheduleChanged)
-	case c.Partition >= v.Cluster.Partitions:
+	case c.Partition >= uint16(v.Cluster.Layout().End()):
 		return refused(v, fmt.Errorf("%w: there is no partition %d", ErrInvalid, c.Partition))
 	}
 	if err := cmp.Or(v.checkScheduleShare(c), c.checkRoom(&v.Schedules)); err != nil {

@@ -24,10 +24,12 @@ func (c ClusterID) IsZero() bool { return c == ClusterID{} }
 type Cluster struct {
 	ID   ClusterID
 	Name string
-	// Partitions and HashSeed determine the partition of a repository. They are part of the storage
-	// format and never change.
+	// Partitions is the number of partitions with which the cluster was created. Use Layout for the present ones.
 	Partitions uint16
-	HashSeed   uint64
+	Splits     uint16
+	Doubling   Doubling
+	// HashSeed and the layout determine the partition of a repository. The seed never changes.
+	HashSeed uint64
 	// FeatureLevel is the level in use. All nodes support it.
 	FeatureLevel uint32
 	// NextReplica and NextGroup are the next ids to assign. Ids are never reused. NextGroup also
@@ -213,7 +215,7 @@ func filter[T any](list []T, keep func(*T) bool) (out []T) {
 }
 
 // RaftGroupOf returns the raft group of partition p.
-func RaftGroupOf(p uint16) storage.RaftGroupID { return storage.RaftGroupID(p) + 1 }
+func RaftGroupOf[P ~uint16](p P) storage.RaftGroupID { return storage.RaftGroupID(p) + 1 }
 
 // RaftGroupName returns the name that messages use for a raft group.
 func RaftGroupName(g storage.RaftGroupID) string {

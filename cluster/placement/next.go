@@ -69,18 +69,17 @@ func Next(in Input) Result {
 	return p.result(targets)
 }
 
-// Voters returns the nodes that will host each group's voters once all moves are done. The first element is for meta.
+// Voters returns the nodes that will host each group's voters once all moves are done. The index is the group's id.
 func Voters(in Input) [][]identity.NodeID {
 	if !in.View.Created() {
 		return nil
 	}
 	p := newPlanner(in)
-	out := make([][]identity.NodeID, int(in.View.Cluster.Partitions)+1)
-	for i := range out {
-		g := storage.RaftGroupID(i)
+	out := make([][]identity.NodeID, meta.RaftGroupOf(in.View.Cluster.Layout().End()))
+	for _, g := range in.View.Cluster.LiveGroups() {
 		for _, a := range p.place(g, in.View.DesiredReplicas(g)) {
 			if a.role == meta.Voter {
-				out[i] = append(out[i], a.node.ID)
+				out[g] = append(out[g], a.node.ID)
 			}
 		}
 	}
@@ -108,8 +107,8 @@ const (
 
 // targets computes the desired replicas of every group, meta first.
 func (p *planner) targets() []groupTarget {
-	out := make([]groupTarget, 0, int(p.view.Cluster.Partitions)+1)
-	for g := meta.MetaGroup; g <= meta.RaftGroupOf(p.view.Cluster.Partitions-1); g++ {
+	out := make([]groupTarget, 0, p.view.Cluster.Layout().Count()+1)
+	for _, g := range p.view.Cluster.LiveGroups() {
 		t := groupTarget{group: g, current: p.view.DesiredReplicas(g)}
 		if place, ok := p.view.Placement(g); ok {
 			t.moving = place.Moving()

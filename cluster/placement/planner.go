@@ -73,7 +73,7 @@ func newPlanner(in Input) *planner {
 		}
 	}
 	if len(p.eligibleNodes) > 0 {
-		replicas := int(p.view.Cluster.Partitions) * min(p.replication, len(p.eligibleNodes))
+		replicas := p.view.Cluster.Layout().Count() * min(p.replication, len(p.eligibleNodes))
 		p.capacity = (replicas+len(p.eligibleNodes)-1)/len(p.eligibleNodes) + 1
 	}
 	return p

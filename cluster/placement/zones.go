@@ -56,7 +56,7 @@ func (p *planner) leadingOverload(n *memberNode) (overload int, ok bool) {
 	if n.zone.chosen > 0 || n.zone.preference == len(p.settings.Preferred) {
 		return 0, false
 	}
-	share := (int(p.view.Cluster.Partitions) + n.zone.eligible - 1) / n.zone.eligible
+	share := (p.view.Cluster.Layout().Count() + n.zone.eligible - 1) / n.zone.eligible
 	return max(0, n.firstCount+1-share), true
 }
 

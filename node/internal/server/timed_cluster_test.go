@@ -98,7 +98,7 @@ func TestPacketsAreRefusedOnceTwoOfThreeDisksAreLow(t *testing.T) {
 
 func TestDamagedReplicaIsReplacedFromTheOthers(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
-		f, g := nodes[1], meta.RaftGroupOf(0)
+		f, g := nodes[1], meta.RaftGroupOf[uint16](0)
 		damaged := f.engine.Status(g).Replica
 		testkit.Equal(t, "given up", f.stores.quarantineIfReplaceable(g, errInjected), true)
 		eventually(t, "a quarantine", func() bool {

@@ -29,4 +29,6 @@ const (
 	// LevelTenants allows groups with tenants, shared limits and limits with several periods. It also lets operators
 	// end a wait or promote a lane.
 	LevelTenants = 15
+	// LevelSplits allows a partition to be sealed and split.
+	LevelSplits = 16
 )

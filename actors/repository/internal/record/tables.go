@@ -71,6 +71,7 @@ const (
 	MetaNewRetention = 'r'
 	MetaForgottenSeq = 'u'
 	MetaFinishedSeq  = 'w'
+	MetaSealed       = 'z' // requires LevelSplits
 )
 
 // The kinds of record that refer to a payload.

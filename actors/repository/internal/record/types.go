@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/internal/decode"
 	"github.com/waystation/waystation/internal/enum"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -14,8 +15,8 @@ import (
 // and have no gaps except after a recovery (see RecoveryIndexGap).
 type Seq uint64
 
-// PartitionID is a hash range of repositories, from 0.
-type PartitionID uint16
+// PartitionID identifies a partition in storage and between nodes.
+type PartitionID = partition.ID
 
 // GroupID identifies a consumer group. The cluster assigns it and never reuses it.
 type GroupID uint32

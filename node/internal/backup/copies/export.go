@@ -113,6 +113,8 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
 	}
 	switch { // choose the format by feature level, so that older versions refuse records that they would misread
+	case level >= repository.LevelSplits:
+		head.Format = storage.SplitStateFormat
 	case level >= repository.LevelTenants:
 		head.Format = storage.TenantsStateFormat
 	case level >= repository.LevelFinished:
