@@ -50,7 +50,7 @@ func TestGoldenBytes(t *testing.T) {
 
 		"applied record": {dump(appliedRecord(258)), "ffff01=010000000000000102"},
 		"cluster record": {
-			dump(clusterRecord(Cluster{ClusterID{1}, "dev", 16, 5, 1, 18, 2, 6, 7})),
+			dump(clusterRecord(Cluster{ClusterID{1}, "dev", 16, 0, Doubling{}, 5, 1, 18, 2, 6, 7})),
 			"ffff02=01" + "01000000000000000000000000000000" + "03646576" + "0010" + "0000000000000005" + "00000001" +
 				"0000000000000012" + "00000002" + "00000006" + "0000000000000007",
 		},
@@ -58,8 +58,17 @@ func TestGoldenBytes(t *testing.T) {
 		"replica record":  {dump(replicaRecord(Replica{2, 1, n.ID, Voter, true, ReplicaLeaving})), "ffff040000000000000002=01" + "00000001" + nodeID + "020102"},
 		"producer record": {dump(producerRecord("ci", 9)), "ffff056369=010000000000000009"},
 		"group record":    {dump(groupRecord(ConsumerGroup{3, "ci", 1, []byte{7}})), "ffff0600000003=01" + "026369" + "00000001" + "0000000107"},
+		"cluster record after a split": {
+			dump(clusterRecord(Cluster{ClusterID{1}, "dev", 16, 3, Doubling{32, 64}, 5, 1, 18, 2, 6, 7})),
+			"ffff02=01" + "01000000000000000000000000000000" + "03646576" + "0010" + "0000000000000005" + "00000001" +
+				"0000000000000012" + "00000002" + "00000006" + "0000000000000007" + "0003" + "0020" + "0040",
+		},
+		"placement record of a child": {
+			dump(placementRecord(Placement{3, 7, 8, 6, true, nil, ids(9), ids(10)})),
+			"ffff0700000003=01" + "0000000000000007" + "0000000000000008" + "0000000000000006" + "01" + "0000" + "00010000000000000009" + "0001000000000000000a",
+		},
 		"placement record": {
-			dump(placementRecord(Placement{3, 7, 8, 6, true, []storage.ReplicaID{9}})),
+			dump(placementRecord(Placement{3, 7, 8, 6, true, []storage.ReplicaID{9}, nil, nil})),
 			"ffff0700000003=01" + "0000000000000007" + "0000000000000008" + "0000000000000006" + "01" + "0001" + "0000000000000009",
 		},
 		"operation record": {dump(operationRecord(Operation{4, 5, "hi"})), "ffff080000000000000004=01" + "0000000000000005" + "00000002" + "6869"},
@@ -89,6 +98,7 @@ func commands() []Command {
 		&ReportRaftGroup{1, 2, 3, false, []storage.ReplicaID{4, 5}, nil}, &ReplicaGone{1, 2}, &ReplaceReplica{1, 2, "why"}, &RaiseFeature{2},
 		&CreateNamespace{"n", []byte("s")}, &SetNamespace{3, 1, []byte("s")}, &DropNamespace{3}, &DropProducers{[]string{"a", "b"}},
 		&SetSchedule{Name: "n", SinceMs: 5, Definition: []byte("a")}, &DropSchedule{"n", 1}, &HandOverSchedule{"n", 1, 2, 50, "L"},
+		&SetDoubling{Doubling{1, 2}, Doubling{3, 4}}, &Split{5},
 		&PutAccess{"k", 2, 3, true, []byte("d")}, &NoteAccessUse{[]AccessUse{{"k", 2, 3}, {"l", 4, 5}}},
 		&AppendAudit{identity.NodeID{3}, 4, []AuditRecord{{AuditQueue{5, true}, []byte("a")}, {AuditQueue{AuditOfCluster, false}, []byte("b")}}},
 	}
@@ -163,7 +173,7 @@ func FuzzRecord(f *testing.F) {
 	add(tableCluster, clusterRecord(Cluster{ID: ClusterID{1}, Name: "x"}))
 	add(tableNode, nodeRecord(node(1, 2, 3)))
 	add(tableReplica, replicaRecord(Replica{1, 2, identity.NodeID{3}, Voter, true, ReplicaWanted}))
-	add(tablePlacement, placementRecord(Placement{1, 2, 3, 4, true, []storage.ReplicaID{5}}))
+	add(tablePlacement, placementRecord(Placement{1, 2, 3, 4, true, []storage.ReplicaID{5}, nil, nil}))
 	add(tableOperation, operationRecord(Operation{1, 2, "text"}))
 	add(tableGroup, groupRecord(ConsumerGroup{1, "g", 2, []byte("s")}))
 	add(tableNamespace, namespaceRecord(Namespace{1, "n", 2, []byte("s")}))

@@ -140,7 +140,7 @@ func TestRebootstrapGivesEveryGroupToOneActiveNode(t *testing.T) {
 		testkit.Prints(t, "joined, level, epoch, groups", "50 2 4294967297 5 true", n.JoinedMs, v.Cluster.FeatureLevel, epoch, len(out.Replicas), v.Cluster == out.Cluster)
 		for i, id := range out.Replicas {
 			g, generation := storage.RaftGroupID(i), r.view.Cluster.Generation+1
-			testkit.Prints(t, "replicas, placement", fmt.Sprint([]Replica{{id, g, self.ID, Voter, true, ReplicaWanted}}, Placement{g, generation, 0, generation, true, ids(id)}), v.RaftGroupReplicas(g), v.Placements[g])
+			testkit.Prints(t, "replicas, placement", fmt.Sprint([]Replica{{id, g, self.ID, Voter, true, ReplicaWanted}}, Placement{g, generation, 0, generation, true, ids(id), nil, nil}), v.RaftGroupReplicas(g), v.Placements[g])
 			testkit.Prints(t, "replica ids below the next one", fmt.Sprint(len(out.Replicas)-i), v.Cluster.NextReplica-id)
 		}
 	}

@@ -79,6 +79,8 @@ type Components struct {
 type Callbacks struct {
 	// Machine returns the state machine of a partition's group.
 	Machine func(storage.RaftGroupID) cluster.StateMachine
+	// HeldBySplit reports whether a replica on this node must not be started or deleted yet. It may be nil.
+	HeldBySplit func(*meta.View, meta.Replica) bool
 	// ShouldResign reports whether this node should give up all leaderships, for example because it is
 	// draining or its clock is skewed.
 	ShouldResign func() bool

@@ -13,7 +13,7 @@ type Contact struct {
 	Heard  map[identity.NodeID]bool
 	// MetaLeader is set if meta has a leader.
 	MetaLeader bool
-	// Partitions is the number of partitions. Leaderless lists those without a leader, in order.
+	// Partitions is the number of partitions. Leaderless lists the numbers of those without a leader, in order.
 	Partitions int
 	Leaderless []uint16
 }
@@ -28,7 +28,7 @@ func (c *Contact) CutOff() bool {
 func (m *Member) Contact() Contact {
 	p, self := m.components.Load(), m.cfg.Identity.Node
 	v := p.Meta.View()
-	c := Contact{Heard: map[identity.NodeID]bool{}, Partitions: int(v.Cluster.Partitions)}
+	c := Contact{Heard: map[identity.NodeID]bool{}, Partitions: v.Cluster.Layout().Count()}
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.ID != self && n.State != meta.NodeRemoved {
 			c.Others++
@@ -41,9 +41,9 @@ func (m *Member) Contact() Contact {
 	}
 	leader, _ := m.leaderOf(p, v, meta.MetaGroup)
 	c.MetaLeader = leader.node == self || c.Heard[leader.node]
-	for i := range v.Cluster.Partitions {
-		if n, _ := m.Leader(i); n != self && !c.Heard[n] {
-			c.Leaderless = append(c.Leaderless, i)
+	for id := range v.Cluster.Layout().Live() {
+		if n, _ := m.Leader(uint16(id)); n != self && !c.Heard[n] {
+			c.Leaderless = append(c.Leaderless, uint16(v.Cluster.Layout().Number(id)))
 		}
 	}
 	return c

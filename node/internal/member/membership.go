@@ -17,7 +17,7 @@ import (
 type Membership struct {
 	Cluster meta.ClusterID
 	Name    string
-	// Partitions and HashSeed are fixed for the lifetime of the cluster.
+	// Partitions is the number with which the cluster was created. It and HashSeed never change.
 	Partitions uint16
 	HashSeed   uint64
 	// Replica is this node's replica of the meta group.

@@ -53,8 +53,8 @@ func (m *Member) OthersRunning() peers.Nodes {
 // Leaders returns this node and every other node that leads a partition.
 func (m *Member) Leaders() peers.Nodes {
 	ids := []identity.NodeID{m.cfg.Identity.Node}
-	for p := range m.Membership().Partitions {
-		if n, ok := m.Leader(p); ok {
+	for p := range m.components.Load().Meta.View().Cluster.Layout().Live() {
+		if n, ok := m.Leader(uint16(p)); ok {
 			ids = append(ids, n)
 		}
 	}

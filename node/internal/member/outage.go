@@ -50,7 +50,7 @@ func (m *Member) watchOutages() {
 	for cadence.Next(m.ctx, reconcileInterval, nil) {
 		v, now := p.Meta.View(), p.Engine.UnpausedTime()
 		unreachable := o.checkNodes(v, m.transport.Peers(), now)
-		o.checkLeaders(m.summarizePartitions(p, v).leaderless, int(v.Cluster.Partitions), unreachable, now)
+		o.checkLeaders(m.summarizePartitions(p, v).leaderless, v.Cluster.Layout().Count(), unreachable, now)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
@@ -42,17 +43,21 @@ func (m *Member) reconcile() {
 	// Delete first: a node has one replica per group, so the old one must be gone before its
 	// successor starts.
 	v = m.deleteStaleReplicas(p, v)
-	for _, r := range v.ReplicasOn(m.cfg.Identity.Node) {
+	replicas := slices.DeleteFunc(v.ReplicasOn(m.cfg.Identity.Node), func(r meta.Replica) bool { return p.HeldBySplit != nil && p.HeldBySplit(v, r) })
+	for _, r := range replicas {
 		if !r.State.Runs() {
 			m.deleteAndReport(p, v, r)
 		}
 	}
-	for _, r := range v.ReplicasOn(m.cfg.Identity.Node) {
+	for _, r := range replicas {
 		if r.State.Runs() {
 			m.ensureReplica(p, r)
 		}
 	}
 }
+
+// NotifyReleased signals that Callbacks.HeldBySplit may now return false for a replica. It does not block.
+func (m *Member) NotifyReleased() { cadence.Wake(m.mapChanged) }
 
 // replaceUnlistedMetaReplica replaces a meta replica that was quarantined before it had applied
 // this node's join. The view does not list that replica, and never will.

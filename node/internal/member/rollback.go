@@ -82,8 +82,8 @@ func (m *Member) ackedForHello(of identity.NodeID) string {
 	if e != nil {
 		all = e.Acked()
 	} else if b := m.membership.Load(); b != nil {
-		for g := range b.Partitions + 1 {
-			list, err := cluster.StoredAcked(m.cfg.Log, storage.RaftGroupID(g))
+		for _, g := range m.storedGroups(b) {
+			list, err := cluster.StoredAcked(m.cfg.Log, g)
 			if err != nil {
 				m.log.Warn("cannot read what other nodes' replicas acknowledged", "group", g, "err", err)
 			}
@@ -102,6 +102,20 @@ func (m *Member) ackedForHello(of identity.NodeID) string {
 		return ""
 	}
 	return string(text)
+}
+
+// storedGroups returns the raft groups about which the data folder may have records. It does not need meta's view, which may be behind.
+func (m *Member) storedGroups(b *Membership) (groups []storage.RaftGroupID) {
+	for g := range storage.RaftGroupID(b.Partitions) + 1 {
+		groups = append(groups, g)
+	}
+	records, _ := m.cfg.Log.Replicas() // reconcile reports the error
+	for _, r := range records {
+		if r.Group > storage.RaftGroupID(b.Partitions) && r.State == storage.ReplicaLive {
+			groups = append(groups, r.Group)
+		}
+	}
+	return groups
 }
 
 // ackedBy returns the acknowledgements of the replicas on node n. It appends those of replicas that

@@ -50,14 +50,14 @@ func (n *summaryThrottle) shouldLog(p partitionSummary, now time.Time) bool {
 
 // summarizePartitions returns the current summary.
 func (m *Member) summarizePartitions(p *Components, v *meta.View) (out partitionSummary) {
-	for i := range v.Cluster.Partitions {
-		switch n, ok := m.Leader(i); {
+	for id := range v.Cluster.Layout().Live() {
+		switch n, ok := m.Leader(uint16(id)); {
 		case !ok:
 			out.leaderless++
 		case n == m.cfg.Identity.Node:
 			out.led++
 		}
-		st := p.Engine.Status(meta.RaftGroupOf(i))
+		st := p.Engine.Status(meta.RaftGroupOf(id))
 		switch {
 		case slices.Contains(st.Conf.Voters, st.Replica):
 			out.voters++
@@ -79,5 +79,5 @@ func (m *Member) logSummary(n *summaryThrottle, p *Components, v *meta.View) {
 		level = slog.LevelWarn
 	}
 	m.log.Log(m.ctx, level, "partitions", "led_here", now.led, "voters_here", now.voters, "learners_here", now.learners,
-		"without_leader", now.leaderless, "of", v.Cluster.Partitions)
+		"without_leader", now.leaderless, "of", v.Cluster.Layout().Count())
 }

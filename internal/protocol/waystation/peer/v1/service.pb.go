@@ -58,7 +58,7 @@ var File_waystation_peer_v1_service_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\n" +
-	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\xee \n" +
+	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\xd4!\n" +
 	"\x04Peer\x12I\n" +
 	"\x04Info\x12\x1f.waystation.peer.v1.InfoRequest\x1a .waystation.peer.v1.InfoResponse\x12R\n" +
 	"\aPromise\x12\".waystation.peer.v1.PromiseRequest\x1a#.waystation.peer.v1.PromiseResponse\x12I\n" +
@@ -110,7 +110,8 @@ const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\vReadSamples\x12&.waystation.peer.v1.ReadSamplesRequest\x1a'.waystation.peer.v1.ReadSamplesResponse\x12l\n" +
 	"\x06Cancel\x12!.waystation.peer.v1.CancelRequest\x1a\".waystation.peer.v1.CancelResponse\"\x1b\xe2\xf9\x18\aCancels\xea\xf9\x18\fCancelPacket\x12m\n" +
 	"\fConfirmScrub\x12'.waystation.peer.v1.ConfirmScrubRequest\x1a(.waystation.peer.v1.ConfirmScrubResponse\"\n" +
-	"\xe2\xf9\x18\x06Scrubs\x12g\n" +
+	"\xe2\xf9\x18\x06Scrubs\x12d\n" +
+	"\rDescribeSplit\x12(.waystation.peer.v1.DescribeSplitRequest\x1a).waystation.peer.v1.DescribeSplitResponse\x12g\n" +
 	"\tLastTimes\x12$.waystation.peer.v1.LastTimesRequest\x1a%.waystation.peer.v1.LastTimesResponse\"\r\xe2\xf9\x18\tSchedules\x12h\n" +
 	"\n" +
 	"NoteBackup\x12%.waystation.peer.v1.NoteBackupRequest\x1a&.waystation.peer.v1.NoteBackupResponse\"\v\xe2\xf9\x18\aBackups:C\n" +
@@ -159,50 +160,52 @@ var file_waystation_peer_v1_service_proto_goTypes = []any{
 	(*ReadSamplesRequest)(nil),         // 38: waystation.peer.v1.ReadSamplesRequest
 	(*CancelRequest)(nil),              // 39: waystation.peer.v1.CancelRequest
 	(*ConfirmScrubRequest)(nil),        // 40: waystation.peer.v1.ConfirmScrubRequest
-	(*LastTimesRequest)(nil),           // 41: waystation.peer.v1.LastTimesRequest
-	(*NoteBackupRequest)(nil),          // 42: waystation.peer.v1.NoteBackupRequest
-	(*InfoResponse)(nil),               // 43: waystation.peer.v1.InfoResponse
-	(*PromiseResponse)(nil),            // 44: waystation.peer.v1.PromiseResponse
-	(*JoinResponse)(nil),               // 45: waystation.peer.v1.JoinResponse
-	(*ProposeResponse)(nil),            // 46: waystation.peer.v1.ProposeResponse
-	(*SpreadResponse)(nil),             // 47: waystation.peer.v1.SpreadResponse
-	(*ReportResponse)(nil),             // 48: waystation.peer.v1.ReportResponse
-	(*MarkFolderResponse)(nil),         // 49: waystation.peer.v1.MarkFolderResponse
-	(*WorkersResponse)(nil),            // 50: waystation.peer.v1.WorkersResponse
-	(*SlowPacketsResponse)(nil),        // 51: waystation.peer.v1.SlowPacketsResponse
-	(*DeliverResponse)(nil),            // 52: waystation.peer.v1.DeliverResponse
-	(*SpellingResponse)(nil),           // 53: waystation.peer.v1.SpellingResponse
-	(*SendToStreamResponse)(nil),       // 54: waystation.peer.v1.SendToStreamResponse
-	(*CancelToolCallResponse)(nil),     // 55: waystation.peer.v1.CancelToolCallResponse
-	(*BorrowResponse)(nil),             // 56: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerResponse)(nil),     // 57: waystation.peer.v1.NotifyBorrowerResponse
-	(*TenantUseResponse)(nil),          // 58: waystation.peer.v1.TenantUseResponse
-	(*VerifyResponse)(nil),             // 59: waystation.peer.v1.VerifyResponse
-	(*AdvanceResponse)(nil),            // 60: waystation.peer.v1.AdvanceResponse
-	(*ExportResponse)(nil),             // 61: waystation.peer.v1.ExportResponse
-	(*AwaitAccessResponse)(nil),        // 62: waystation.peer.v1.AwaitAccessResponse
-	(*ShareUsageResponse)(nil),         // 63: waystation.peer.v1.ShareUsageResponse
-	(*LastOperationResponse)(nil),      // 64: waystation.peer.v1.LastOperationResponse
-	(*CountNamespaceResponse)(nil),     // 65: waystation.peer.v1.CountNamespaceResponse
-	(*AwaitDeletionResponse)(nil),      // 66: waystation.peer.v1.AwaitDeletionResponse
-	(*StoredBytesResponse)(nil),        // 67: waystation.peer.v1.StoredBytesResponse
-	(*CountGroupResponse)(nil),         // 68: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupResponse)(nil),          // 69: waystation.peer.v1.MarkGroupResponse
-	(*ActivityResponse)(nil),           // 70: waystation.peer.v1.ActivityResponse
-	(*AheadResponse)(nil),              // 71: waystation.peer.v1.AheadResponse
-	(*ExpediteResponse)(nil),           // 72: waystation.peer.v1.ExpediteResponse
-	(*CountGroupsResponse)(nil),        // 73: waystation.peer.v1.CountGroupsResponse
-	(*RankReposResponse)(nil),          // 74: waystation.peer.v1.RankReposResponse
-	(*SearchReposResponse)(nil),        // 75: waystation.peer.v1.SearchReposResponse
-	(*CountDemandResponse)(nil),        // 76: waystation.peer.v1.CountDemandResponse
-	(*SampleFlowsResponse)(nil),        // 77: waystation.peer.v1.SampleFlowsResponse
-	(*CopyFlowsResponse)(nil),          // 78: waystation.peer.v1.CopyFlowsResponse
-	(*InspectResponse)(nil),            // 79: waystation.peer.v1.InspectResponse
-	(*ReadSamplesResponse)(nil),        // 80: waystation.peer.v1.ReadSamplesResponse
-	(*CancelResponse)(nil),             // 81: waystation.peer.v1.CancelResponse
-	(*ConfirmScrubResponse)(nil),       // 82: waystation.peer.v1.ConfirmScrubResponse
-	(*LastTimesResponse)(nil),          // 83: waystation.peer.v1.LastTimesResponse
-	(*NoteBackupResponse)(nil),         // 84: waystation.peer.v1.NoteBackupResponse
+	(*DescribeSplitRequest)(nil),       // 41: waystation.peer.v1.DescribeSplitRequest
+	(*LastTimesRequest)(nil),           // 42: waystation.peer.v1.LastTimesRequest
+	(*NoteBackupRequest)(nil),          // 43: waystation.peer.v1.NoteBackupRequest
+	(*InfoResponse)(nil),               // 44: waystation.peer.v1.InfoResponse
+	(*PromiseResponse)(nil),            // 45: waystation.peer.v1.PromiseResponse
+	(*JoinResponse)(nil),               // 46: waystation.peer.v1.JoinResponse
+	(*ProposeResponse)(nil),            // 47: waystation.peer.v1.ProposeResponse
+	(*SpreadResponse)(nil),             // 48: waystation.peer.v1.SpreadResponse
+	(*ReportResponse)(nil),             // 49: waystation.peer.v1.ReportResponse
+	(*MarkFolderResponse)(nil),         // 50: waystation.peer.v1.MarkFolderResponse
+	(*WorkersResponse)(nil),            // 51: waystation.peer.v1.WorkersResponse
+	(*SlowPacketsResponse)(nil),        // 52: waystation.peer.v1.SlowPacketsResponse
+	(*DeliverResponse)(nil),            // 53: waystation.peer.v1.DeliverResponse
+	(*SpellingResponse)(nil),           // 54: waystation.peer.v1.SpellingResponse
+	(*SendToStreamResponse)(nil),       // 55: waystation.peer.v1.SendToStreamResponse
+	(*CancelToolCallResponse)(nil),     // 56: waystation.peer.v1.CancelToolCallResponse
+	(*BorrowResponse)(nil),             // 57: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerResponse)(nil),     // 58: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseResponse)(nil),          // 59: waystation.peer.v1.TenantUseResponse
+	(*VerifyResponse)(nil),             // 60: waystation.peer.v1.VerifyResponse
+	(*AdvanceResponse)(nil),            // 61: waystation.peer.v1.AdvanceResponse
+	(*ExportResponse)(nil),             // 62: waystation.peer.v1.ExportResponse
+	(*AwaitAccessResponse)(nil),        // 63: waystation.peer.v1.AwaitAccessResponse
+	(*ShareUsageResponse)(nil),         // 64: waystation.peer.v1.ShareUsageResponse
+	(*LastOperationResponse)(nil),      // 65: waystation.peer.v1.LastOperationResponse
+	(*CountNamespaceResponse)(nil),     // 66: waystation.peer.v1.CountNamespaceResponse
+	(*AwaitDeletionResponse)(nil),      // 67: waystation.peer.v1.AwaitDeletionResponse
+	(*StoredBytesResponse)(nil),        // 68: waystation.peer.v1.StoredBytesResponse
+	(*CountGroupResponse)(nil),         // 69: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupResponse)(nil),          // 70: waystation.peer.v1.MarkGroupResponse
+	(*ActivityResponse)(nil),           // 71: waystation.peer.v1.ActivityResponse
+	(*AheadResponse)(nil),              // 72: waystation.peer.v1.AheadResponse
+	(*ExpediteResponse)(nil),           // 73: waystation.peer.v1.ExpediteResponse
+	(*CountGroupsResponse)(nil),        // 74: waystation.peer.v1.CountGroupsResponse
+	(*RankReposResponse)(nil),          // 75: waystation.peer.v1.RankReposResponse
+	(*SearchReposResponse)(nil),        // 76: waystation.peer.v1.SearchReposResponse
+	(*CountDemandResponse)(nil),        // 77: waystation.peer.v1.CountDemandResponse
+	(*SampleFlowsResponse)(nil),        // 78: waystation.peer.v1.SampleFlowsResponse
+	(*CopyFlowsResponse)(nil),          // 79: waystation.peer.v1.CopyFlowsResponse
+	(*InspectResponse)(nil),            // 80: waystation.peer.v1.InspectResponse
+	(*ReadSamplesResponse)(nil),        // 81: waystation.peer.v1.ReadSamplesResponse
+	(*CancelResponse)(nil),             // 82: waystation.peer.v1.CancelResponse
+	(*ConfirmScrubResponse)(nil),       // 83: waystation.peer.v1.ConfirmScrubResponse
+	(*DescribeSplitResponse)(nil),      // 84: waystation.peer.v1.DescribeSplitResponse
+	(*LastTimesResponse)(nil),          // 85: waystation.peer.v1.LastTimesResponse
+	(*NoteBackupResponse)(nil),         // 86: waystation.peer.v1.NoteBackupResponse
 }
 var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	0,  // 0: waystation.peer.v1.wire_service:extendee -> google.protobuf.MethodOptions
@@ -247,52 +250,54 @@ var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	38, // 39: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
 	39, // 40: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
 	40, // 41: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
-	41, // 42: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
-	42, // 43: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
-	43, // 44: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	44, // 45: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	45, // 46: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	46, // 47: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	47, // 48: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	48, // 49: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	49, // 50: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
-	50, // 51: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	51, // 52: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
-	52, // 53: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	53, // 54: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	54, // 55: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
-	55, // 56: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
-	56, // 57: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
-	57, // 58: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
-	58, // 59: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
-	59, // 60: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	60, // 61: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	61, // 62: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
-	62, // 63: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
-	63, // 64: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
-	64, // 65: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
-	65, // 66: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
-	66, // 67: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
-	67, // 68: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
-	68, // 69: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
-	69, // 70: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
-	70, // 71: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
-	71, // 72: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
-	72, // 73: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
-	73, // 74: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
-	74, // 75: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
-	75, // 76: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
-	76, // 77: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
-	77, // 78: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
-	78, // 79: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
-	79, // 80: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
-	80, // 81: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
-	81, // 82: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
-	82, // 83: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
-	83, // 84: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
-	84, // 85: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
-	44, // [44:86] is the sub-list for method output_type
-	2,  // [2:44] is the sub-list for method input_type
+	41, // 42: waystation.peer.v1.Peer.DescribeSplit:input_type -> waystation.peer.v1.DescribeSplitRequest
+	42, // 43: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
+	43, // 44: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
+	44, // 45: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	45, // 46: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	46, // 47: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	47, // 48: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	48, // 49: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	49, // 50: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	50, // 51: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
+	51, // 52: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	52, // 53: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
+	53, // 54: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	54, // 55: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	55, // 56: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
+	56, // 57: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
+	57, // 58: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
+	58, // 59: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
+	59, // 60: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
+	60, // 61: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	61, // 62: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	62, // 63: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
+	63, // 64: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
+	64, // 65: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
+	65, // 66: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
+	66, // 67: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
+	67, // 68: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
+	68, // 69: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
+	69, // 70: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
+	70, // 71: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
+	71, // 72: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
+	72, // 73: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
+	73, // 74: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
+	74, // 75: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
+	75, // 76: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
+	76, // 77: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
+	77, // 78: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
+	78, // 79: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
+	79, // 80: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
+	80, // 81: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
+	81, // 82: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
+	82, // 83: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
+	83, // 84: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
+	84, // 85: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
+	85, // 86: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
+	86, // 87: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
+	45, // [45:88] is the sub-list for method output_type
+	2,  // [2:45] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
 	0,  // [0:2] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -318,6 +323,7 @@ func file_waystation_peer_v1_service_proto_init() {
 	file_waystation_peer_v1_scrub_proto_init()
 	file_waystation_peer_v1_search_proto_init()
 	file_waystation_peer_v1_slow_proto_init()
+	file_waystation_peer_v1_split_proto_init()
 	file_waystation_peer_v1_stream_proto_init()
 	file_waystation_peer_v1_usage_proto_init()
 	type x struct{}

@@ -59,6 +59,7 @@ const (
 	Peer_ReadSamples_FullMethodName    = "/waystation.peer.v1.Peer/ReadSamples"
 	Peer_Cancel_FullMethodName         = "/waystation.peer.v1.Peer/Cancel"
 	Peer_ConfirmScrub_FullMethodName   = "/waystation.peer.v1.Peer/ConfirmScrub"
+	Peer_DescribeSplit_FullMethodName  = "/waystation.peer.v1.Peer/DescribeSplit"
 	Peer_LastTimes_FullMethodName      = "/waystation.peer.v1.Peer/LastTimes"
 	Peer_NoteBackup_FullMethodName     = "/waystation.peer.v1.Peer/NoteBackup"
 )
@@ -165,6 +166,8 @@ type PeerClient interface {
 	// ConfirmScrub reports whether erased content has been removed from the callee's files. It does not wait. It starts
 	// the removal if the callee would not start it automatically.
 	ConfirmScrub(ctx context.Context, in *ConfirmScrubRequest, opts ...grpc.CallOption) (*ConfirmScrubResponse, error)
+	// DescribeSplit reports how far the callee has built the children of a partition.
+	DescribeSplit(ctx context.Context, in *DescribeSplitRequest, opts ...grpc.CallOption) (*DescribeSplitResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.
 	LastTimes(ctx context.Context, in *LastTimesRequest, opts ...grpc.CallOption) (*LastTimesResponse, error)
@@ -601,6 +604,16 @@ func (c *peerClient) ConfirmScrub(ctx context.Context, in *ConfirmScrubRequest, 
 	return out, nil
 }
 
+func (c *peerClient) DescribeSplit(ctx context.Context, in *DescribeSplitRequest, opts ...grpc.CallOption) (*DescribeSplitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeSplitResponse)
+	err := c.cc.Invoke(ctx, Peer_DescribeSplit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) LastTimes(ctx context.Context, in *LastTimesRequest, opts ...grpc.CallOption) (*LastTimesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LastTimesResponse)
@@ -723,6 +736,8 @@ type PeerServer interface {
 	// ConfirmScrub reports whether erased content has been removed from the callee's files. It does not wait. It starts
 	// the removal if the callee would not start it automatically.
 	ConfirmScrub(context.Context, *ConfirmScrubRequest) (*ConfirmScrubResponse, error)
+	// DescribeSplit reports how far the callee has built the children of a partition.
+	DescribeSplit(context.Context, *DescribeSplitRequest) (*DescribeSplitResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.
 	LastTimes(context.Context, *LastTimesRequest) (*LastTimesResponse, error)
@@ -857,6 +872,9 @@ func (UnimplementedPeerServer) Cancel(context.Context, *CancelRequest) (*CancelR
 }
 func (UnimplementedPeerServer) ConfirmScrub(context.Context, *ConfirmScrubRequest) (*ConfirmScrubResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConfirmScrub not implemented")
+}
+func (UnimplementedPeerServer) DescribeSplit(context.Context, *DescribeSplitRequest) (*DescribeSplitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeSplit not implemented")
 }
 func (UnimplementedPeerServer) LastTimes(context.Context, *LastTimesRequest) (*LastTimesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LastTimes not implemented")
@@ -1580,6 +1598,24 @@ func _Peer_ConfirmScrub_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_DescribeSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeSplitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).DescribeSplit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_DescribeSplit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).DescribeSplit(ctx, req.(*DescribeSplitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_LastTimes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LastTimesRequest)
 	if err := dec(in); err != nil {
@@ -1770,6 +1806,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ConfirmScrub",
 			Handler:    _Peer_ConfirmScrub_Handler,
+		},
+		{
+			MethodName: "DescribeSplit",
+			Handler:    _Peer_DescribeSplit_Handler,
 		},
 		{
 			MethodName: "LastTimes",
