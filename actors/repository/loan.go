@@ -41,11 +41,12 @@ func (m *Machine) applyLend(body []byte) error {
 	if g == nil || x.Loan.Joins != g.Cfg.Joins { // one of the two partitions has not heard of the group's new home yet
 		return err
 	}
-	before, err := m.Lender(x.Group, x.Partition, m.state.LogTimeMs)
-	if err != nil {
+	var before record.Borrower
+	if _, err := m.state.GetRecord(m.state.Keys.Borrower(x.Group, x.Partition), before.Decode); err != nil {
 		return err
 	}
 	b := record.Borrower{Loan: before.Loan, UsedMs: m.state.LogTimeMs}
+	b.Merge(Loan{Hold: g.Account.Loan.Hold, Joins: g.Cfg.Joins}) // Home.Blank, which View.Lender also merges into each loan
 	b.Merge(x.Loan)
 	m.storeBorrower(&x, &b)
 	merged, err := m.Lender(x.Group, x.Partition, m.state.LogTimeMs)
