@@ -21,9 +21,6 @@ type Limit struct {
 	Unanswered bool
 }
 
-// These are the largest values that a group's settings accept. A suggested command must not exceed them, because the node would refuse it.
-const maxCount, maxBudget = 1_000_000, 4_000_000_000
-
 // limitStatus returns the status of a lane that is ready but is delayed by a limit or a group hold.
 func (f *Facts) limitStatus() (s Status, ok bool) {
 	g, x := &f.Group, &f.Limit
@@ -86,28 +83,20 @@ func (f *Facts) ownerOf(x *Limit) limitOwner {
 func (f *Facts) exhaustedStatus(x *Limit) Status {
 	o, at, kind := f.ownerOf(x), x.Resource%repository.SetResources, x.Resource.Kind()
 	s, limit := Status{UntilMs: x.UntilMs}, o.limits[at]
-	o.limits[at].Most = min(2*limit.Most, maxCount)
-	switch per := formatPeriod(uint64(limit.Period)); kind {
+	o.limits[at].Most = min(2*limit.Most, kind.MaxLimit())
+	present, doubled := repository.FormatLimit(kind, []repository.Limit{limit}), repository.FormatLimit(kind, o.limits.Windows(kind))
+	switch kind {
 	case repository.ResourceSlots:
 		s.Reason, s.Text = MaxInFlight, fmt.Sprintf("%s limit of %s in flight is reached", o.possessive, Plural(limit.Most, "packet", "packets"))
 		s.Remedy = o.command("max-in-flight", fmt.Sprint(o.limits[at].Most))
 	case repository.ResourceCost:
-		o.limits[at].Most = min(2*limit.Most, maxBudget)
-		s.Reason, s.Text = OverBudget, fmt.Sprintf("%s budget of %d%s has no room for the next packet's cost", o.possessive, limit.Most, per)
-		s.Remedy = o.command("budget", formatWindows(o.limits.Windows(kind)))
+		s.Reason, s.Text = OverBudget, fmt.Sprintf("%s budget of %s has no room for the next packet's cost", o.possessive, present)
+		s.Remedy = o.command("budget", doubled)
 	default:
-		s.Reason, s.Text = RateLimited, fmt.Sprintf("%s rate limit of %d%s is used up", o.possessive, limit.Most, per)
-		s.Remedy = o.command("rate-limit", strings.TrimSuffix(formatWindows(o.limits.Windows(kind)), "/s"))
+		s.Reason, s.Text = RateLimited, fmt.Sprintf("%s rate limit of %s is used up", o.possessive, present)
+		s.Remedy = o.command("rate-limit", strings.TrimSuffix(doubled, "/s"))
 	}
 	return s
-}
-
-func formatWindows(list []repository.Limit) string {
-	var parts []string
-	for _, x := range list {
-		parts = append(parts, fmt.Sprint(x.Most, formatPeriod(uint64(x.Period))))
-	}
-	return strings.Join(parts, ",")
 }
 
 // isHeld reports whether the group is on hold: a worker has stopped all its deliveries until a time that is still in the future.
@@ -134,13 +123,4 @@ func (f *Facts) debouncedStatus() Status {
 		s.Text += ", but at most " + formatDuration(int64(g.DebounceMaxMs))
 	}
 	return s
-}
-
-// formatPeriod formats a limit's period as a suffix, in the syntax of the command-line flags.
-func formatPeriod(ms uint64) string {
-	text := formatDuration(int64(max(ms, 1000)))
-	if len(text) == 2 && text[0] == '1' {
-		text = text[1:]
-	}
-	return "/" + text
 }

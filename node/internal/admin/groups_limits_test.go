@@ -1,10 +1,13 @@
 package admin
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/setting"
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 func TestPeriodsFollowTheirLimits(t *testing.T) {
@@ -53,5 +56,19 @@ func TestRemovingASettingRemovesThoseThatRequireIt(t *testing.T) {
 		c.NewestBy, c.DebounceMs, c.DebounceMaxMs, c.StopSuperseded = "repo", 1, 2, true
 		testkit.NoError(t, applyGroupSettings(&c, settingsOf(t, fields), false))
 		testkit.Equal(t, fields, []any{c.NewestBy, c.DebounceMs, c.DebounceMaxMs, c.StopSuperseded}, want)
+	}
+}
+
+// A group's first limits are checked against waystation.proto, and all other limits against the values in Go.
+func TestLargestLimitsMatchTheAPI(t *testing.T) {
+	for name, want := range map[string]any{
+		"rate_limit":    repository.ResourcePackets.MaxLimit(),
+		"budget":        repository.ResourceCost.MaxLimit(),
+		"max_in_flight": repository.ResourceSlots.MaxLimit(),
+		"rate_period":   maxLimitPeriod,
+		"budget_period": maxLimitPeriod,
+	} {
+		s, _ := setting.Find(&waystationv1.GroupSettings{}, name)
+		testkit.Equal(t, name, s.GetMax(), fmt.Sprint(want))
 	}
 }

@@ -164,8 +164,8 @@ func groupSettingsOf(c *repository.GroupConfig) *waystationv1.GroupSettings {
 	s := &waystationv1.GroupSettings{Start: new(formatStart(c)), Repos: c.Filter.Repos, Kinds: c.Filter.Kinds, KindResultTtl: map[string]*durationpb.Duration{}}
 	shown, more := shortestFirst(c)
 	groupFields().load(&shown, s, true)
-	s.MoreRateLimits = new(limitText(repository.ResourcePackets, more[repository.ResourcePackets]))
-	s.MoreBudgets = new(limitText(repository.ResourceCost, more[repository.ResourceCost]))
+	s.MoreRateLimits = new(repository.FormatLimit(repository.ResourcePackets, more[repository.ResourcePackets]))
+	s.MoreBudgets = new(repository.FormatLimit(repository.ResourceCost, more[repository.ResourceCost]))
 	if s.Limit = new(""); c.Shared != nil {
 		s.Limit = new(c.Shared.Name)
 	}

@@ -112,6 +112,6 @@ func tenantsToProto(c *repository.Fairness, s *waystationv1.GroupSettings) {
 		*f.entries = map[string]string{}
 	}
 	for _, l := range c.TenantLimits {
-		(*fields[l.Kind].entries)[l.Tenant] = cmp.Or(limitText(l.Kind, l.Windows), "0")
+		(*fields[l.Kind].entries)[l.Tenant] = cmp.Or(repository.FormatLimit(l.Kind, l.Windows), "0")
 	}
 }

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -10,12 +9,8 @@ import (
 	"github.com/waystation/waystation/internal/protocol/apijson"
 )
 
-// These are the largest values of any limit. They equal those of a group's first limits in waystation.proto.
-const (
-	maxLimitCount  = 1_000_000
-	maxLimitBudget = 4_000_000_000
-	maxLimitPeriod = 24 * time.Hour
-)
+// maxLimitPeriod is the longest period of any limit. A test holds waystation.proto against it.
+const maxLimitPeriod = 24 * time.Hour
 
 // parseLimit reads a limit that is written as text: a count for packets in flight, and otherwise one or more windows.
 // It returns nothing for "" and "0". label starts the message of an error.
@@ -25,8 +20,8 @@ func (u *settingsUpdate) parseLimit(field, label string, kind repository.Resourc
 	}
 	if kind == repository.ResourceSlots {
 		n, err := apijson.ParseCount(text)
-		if err != nil || n > maxLimitCount {
-			u.refuse(field, "%s%.80q: want a whole number up to %d, or 0 for no limit", label, text, maxLimitCount)
+		if err != nil || n > kind.MaxLimit() {
+			u.refuse(field, "%s%.80q: want a whole number up to %d, or 0 for no limit", label, text, kind.MaxLimit())
 		}
 		return u.checkWindows(field, label, kind, []repository.Limit{{Most: n}})
 	}
@@ -55,28 +50,13 @@ func (u *settingsUpdate) checkWindows(field, label string, kind repository.Resou
 		u.refuse(field, "%shas %d windows: give at most %d", label, len(list), repository.MaxWindows)
 		return nil
 	}
-	most := uint64(maxLimitCount)
-	if kind == repository.ResourceCost {
-		most = maxLimitBudget
-	}
+	most := kind.MaxLimit()
 	for i, x := range list {
 		if x.Most == 0 || x.Most > most {
-			u.refuse(field, "%s%s: each window must allow 1 to %d; a single 0 removes the limit", label, limitText(kind, list), most)
+			u.refuse(field, "%s%s: each window must allow 1 to %d; a single 0 removes the limit", label, repository.FormatLimit(kind, list), most)
 		} else if slices.ContainsFunc(list[:i], func(y repository.Limit) bool { return y.Period == x.Period }) {
-			u.refuse(field, "%s%s has two windows with the same period: keep one of them", label, limitText(kind, list))
+			u.refuse(field, "%s%s has two windows with the same period: keep one of them", label, repository.FormatLimit(kind, list))
 		}
 	}
 	return list
-}
-
-// limitText is the inverse of parseLimit. It returns "" if there is no limit.
-func limitText(kind repository.Resource, list []repository.Limit) string {
-	var windows []apijson.Window
-	for _, x := range list {
-		if kind == repository.ResourceSlots {
-			return strconv.FormatUint(x.Most, 10)
-		}
-		windows = append(windows, apijson.Window{N: uint32(x.Most), Period: time.Duration(x.Period) * time.Millisecond})
-	}
-	return apijson.FormatWindows(windows)
 }

@@ -173,7 +173,9 @@ func applyLimitSettings(limits *repository.LimitSet, s *waystationv1.SharedLimit
 }
 
 func sharedLimitToProto(x *repository.SharedLimit, users map[string][]string) *waystationv1.SharedLimit {
-	text := func(kind repository.Resource) *string { return new(limitText(kind, x.Limits.Windows(kind))) }
+	text := func(kind repository.Resource) *string {
+		return new(repository.FormatLimit(kind, x.Limits.Windows(kind)))
+	}
 	return &waystationv1.SharedLimit{Name: x.Name, Version: x.Version, Groups: users[x.Name], Settings: &waystationv1.SharedLimitSettings{
 		RateLimit: text(repository.ResourcePackets), Budget: text(repository.ResourceCost), MaxInFlight: new(uint32(x.Limits[repository.ResourceSlots].Most)),
 	}}

@@ -37,6 +37,14 @@ func (r Resource) Kind() Resource {
 	return r % 2
 }
 
+// MaxLimit returns the largest limit that users may set for the resource. A test holds waystation.proto against it.
+func (r Resource) MaxLimit() uint64 {
+	if r.Kind() == ResourceCost {
+		return 4_000_000_000
+	}
+	return 1_000_000
+}
+
 // HasPeriod reports whether the resource's use expires with time.
 func (r Resource) HasPeriod() bool { return r.Kind() <= ResourceCost }
 
