@@ -88,9 +88,12 @@ func (f *fixture) sendCosts(cost, n int, repos ...string) {
 }
 
 // spreadRepos returns n repository names per partition. Consecutive names belong to different partitions.
-func (f *fixture) spreadRepos(n int) (list []string) {
+func (f *fixture) spreadRepos(n int) []string { return f.spreadReposWithPrefix("s", n) }
+
+// spreadReposWithPrefix is spreadRepos for names that start with the given prefix.
+func (f *fixture) spreadReposWithPrefix(prefix string, n int) (list []string) {
 	for i, partitions := 0, len(f.relay.Partitions()); len(list) < n*partitions; i++ {
-		if repo := fmt.Sprint("s", i); int(f.relay.PartitionOf([]byte(repo))) == len(list)%partitions {
+		if repo := fmt.Sprint(prefix, i); int(f.relay.PartitionOf([]byte(repo))) == len(list)%partitions {
 			list = append(list, repo)
 		}
 	}
@@ -113,24 +116,21 @@ func TestRateLimitIsExactWhenALeaderIsKilled(t *testing.T) {
 	for _, home := range []bool{true, false} {
 		withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 			nodes[0].postOK("/v1/groups", `{"name":"g","rate_limit":20,"rate_period":"1m"}`)
-			at := repository.Pool{Group: testkit.Must(nodes[0].delivery.GroupID("g"))}.Home(3)
+			at := int(repository.Pool{Group: testkit.Must(nodes[0].delivery.GroupID("g"))}.Home(3))
 			if !home {
 				at = (at + 1) % 3
 			}
-			i := slices.IndexFunc(nodes, func(f *fixture) bool { return slices.Contains(f.led(), f.relay.Partitions()[at]) })
-			victim := nodes[i]
-			nodes = slices.Delete(nodes, i, i+1)
+			survivors := survivorsOf(nodes, at)
 			var p provider
-			repos := nodes[0].spreadRepos(2)
-			nodes[0].sendCosts(1, 20, repos...)
-			for _, f := range nodes {
+			repos := survivors[0].spreadRepos(2)
+			survivors[0].sendCosts(1, 20, repos...)
+			for _, f := range survivors {
 				p.serve(f, takes(time.Second))
 			}
 			advance(30 * time.Second)
-			wantWaitsFor(append(nodes, victim), repos[0], "rate_limited", "rate_limit")
+			wantWaitsFor(nodes, repos[0], "rate_limited", "rate_limit")
 			advance(33 * time.Second) // advance into the limit's second period, while packets are in flight
-			victim.stopLoops()
-			testkit.NoError(t, victim.engine.Stop(t.Context()))
+			killLeaderOf(t, nodes, at)
 			advance(100 * time.Second)
 			testkit.Equal(t, "calls, and the most in a minute", []int{len(p.log()), p.busiest(time.Minute)}, []int{60, 20})
 		})

@@ -25,16 +25,6 @@ func survivorsOf(nodes []*fixture, partition int) []*fixture {
 	return slices.DeleteFunc(slices.Clone(nodes), func(f *fixture) bool { return slices.Contains(f.led(), f.relay.Partitions()[partition]) })
 }
 
-// tenantRepos returns two repositories of a tenant in each partition.
-func (f *fixture) tenantRepos(tenant string) (list []string) {
-	for i, partitions := 0, len(f.relay.Partitions()); len(list) < 2*partitions; i++ {
-		if repo := fmt.Sprint(tenant, "/", i); int(f.relay.PartitionOf([]byte(repo))) == len(list)%partitions {
-			list = append(list, repo)
-		}
-	}
-	return list
-}
-
 func TestSharedLimitIsExactWhenALeaderIsKilled(t *testing.T) {
 	for partition := range 3 { // one of them is the limit's home
 		withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
@@ -63,7 +53,7 @@ func TestTenantRateIsExactWhenALeaderIsKilled(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		f := survivorsOf(nodes, 0)[0]
 		f.postOK("/v1/groups", `{"name":"g","fair_by":"owner","tenant_rate_limit":"20/m"}`)
-		repos := f.tenantRepos("acme")
+		repos := f.spreadReposWithPrefix("acme/", 2)
 		f.sendCosts(1, 20, repos...)
 		var p provider
 		for _, f := range survivorsOf(nodes, 0) {
@@ -83,7 +73,7 @@ func TestTenantRateIsExactWhenALeaderIsKilled(t *testing.T) {
 func TestTenantMaxInFlightHoldsForAllNodes(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		nodes[0].postOK("/v1/groups", `{"name":"g","fair_by":"owner","tenant_max_in_flight":2}`)
-		nodes[0].sendCosts(1, 4, nodes[0].tenantRepos("acme")...)
+		nodes[0].sendCosts(1, 4, nodes[0].spreadReposWithPrefix("acme/", 2)...)
 		var p provider
 		for _, f := range nodes {
 			p.serve(f, takes(time.Second))
@@ -97,7 +87,7 @@ func TestPullsWithoutWaitWorkOffALimitedTenant(t *testing.T) {
 	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
 		f := nodes[0]
 		f.postOK("/v1/groups", `{"name":"g","fair_by":"owner","tenant_max_in_flight":{"acme":1}}`)
-		f.sendCosts(1, 1, f.tenantRepos("acme")...)
+		f.sendCosts(1, 1, f.spreadReposWithPrefix("acme/", 2)...)
 		for range 6 {
 			list, _ := f.postOK("/v1/groups/g/pull", `{}`)["deliveries"].([]any)
 			if len(list) != 1 {
