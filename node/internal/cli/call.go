@@ -9,6 +9,7 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/client"
@@ -170,7 +171,7 @@ func runResult(ctx context.Context, cmd *command.Invocation) error {
 		x, err = c.ResultOf(limited, p.repo, p.id, *group)
 	}
 	if err != nil {
-		return classifyClientError(err)
+		return classifyClientError(noteUnknownRepo(limited, cmd, p.repo, err))
 	}
 	if err = f.showResult(x); x.State == client.ResultPending && !cmd.JSON() {
 		if text := positionText(limited, cmd, *group, x.RepoID, x.Sequence); text != "" {
@@ -178,6 +179,21 @@ func runResult(ctx context.Context, cmd *command.Invocation) error {
 		}
 	}
 	return err
+}
+
+// noteUnknownRepo adds a hint to the error for an unknown packet if the repository is unknown too. The node reports only the
+// packet, although the likely cause is then a mistyped name.
+func noteUnknownRepo(ctx context.Context, cmd *command.Invocation, repo string, err error) error {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok || e.Code != client.CodeNotFound || e.Field != "packet_id" && e.Field != "sequence" {
+		return err
+	}
+	code, _ := cmd.Node.InvokeWithCode(ctx, waystationv1.Waystation_GetRepository_FullMethodName,
+		&waystationv1.GetRepositoryRequest{RepoId: repo}, &waystationv1.GetRepositoryResponse{}, nil)
+	if code != codes.NotFound {
+		return err
+	}
+	return fmt.Errorf("%w. The repository %q does not exist, or has had only unordered packets: compare the name with the sender's receipt", err, repo)
 }
 
 // showResult prints a worker's result unchanged. It fails if the packet is dead, cancelled, superseded

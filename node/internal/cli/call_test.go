@@ -135,3 +135,16 @@ func TestPacketThatAGroupNeverHadIsNotDone(t *testing.T) {
 		}
 	}
 }
+
+func TestMistypedRepositoryIsReported(t *testing.T) {
+	startNode(t)
+	line(t, "", "group create g").says(t, exitOK)
+	line(t, "x", "send --repo acme/api --id job").says(t, exitOK)
+	line(t, "", "repo acme/apj").says(t, exitFailure, "nothing was ever accepted for this repository", "compare the name")
+	for _, packet := range []string{"1", "1 --sequence", "job", "job --by-id", "job --follow"} {
+		line(t, "", "result --group g acme/apj "+packet).says(t, exitFailure, `The repository "acme/apj" does not exist`)
+	}
+	if r := line(t, "", "result --group g acme/api other"); r.code != exitFailure || strings.Contains(r.err, "does not exist") {
+		t.Errorf("an unknown packet of a known repository: %+v", r)
+	}
+}
