@@ -62,7 +62,7 @@ type Plan struct {
 	Unchanged int
 	// NotInFile lists the other shared limits, groups and schedules of the file's namespaces.
 	NotInFile []Object
-	// Warnings tell the user if the changes would remove stored packets, or if a preferred zone has no nodes.
+	// Warnings tell the user if the changes would remove stored packets or raise the feature level, or if a preferred zone has no nodes.
 	Warnings []string
 }
 
@@ -70,12 +70,13 @@ type planner struct {
 	client waystationv1.WaystationClient
 	plan   Plan
 	faults Faults
+	needs  map[Object]levelNeed
 }
 
 // NewPlan compares a file with the cluster, and changes nothing. The client's connection must have
 // nsmeta.DialOptions. The error is a *[Faults] if the cluster would refuse settings of the file.
 func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File) (*Plan, error) {
-	p := &planner{client: client, faults: Faults{file: f.name}}
+	p := &planner{client: client, faults: Faults{file: f.name}, needs: map[Object]levelNeed{}}
 	ctx = nsmeta.NewContext(ctx, "") // the key's namespace, or the default one
 	existing, err := p.listNamespaces(ctx)
 	if err != nil {
@@ -90,6 +91,9 @@ func NewPlan(ctx context.Context, client waystationv1.WaystationClient, f *File)
 		if err := p.compareNamespace(ctx, ns, existing[ns.name]); err != nil {
 			return nil, err
 		}
+	}
+	if err := p.checkLevels(ctx); err != nil {
+		return nil, err
 	}
 	if err := p.faults.err(); err != nil {
 		return nil, err
@@ -209,6 +213,7 @@ func (p *planner) compareLimits(ctx context.Context, ns *wantedNamespace, have *
 		}
 		p.plan.Warnings = append(p.plan.Warnings, warnings...)
 	}
+	p.needForNamespace(o, ns, fields)
 	p.add(o, have != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.CreateNamespace(ctx, &waystationv1.CreateNamespaceRequest{Name: ns.name, Settings: ns.settings})
 		return err
@@ -244,6 +249,7 @@ func (p *planner) compareGroup(ctx context.Context, o Object, g *wantedGroup, ex
 			p.failFixed(o, g.lineOf(c.Field), c)
 		}
 	}
+	p.needForGroup(o, g, want)
 	p.add(o, existing != nil, fields, func(ctx context.Context) error {
 		_, err := p.client.CreateGroup(ctx, &waystationv1.CreateGroupRequest{Name: g.name, Settings: g.settings})
 		return err
@@ -270,6 +276,7 @@ func (p *planner) compareSchedule(ctx context.Context, ns *wantedNamespace, s *w
 	if checked == nil {
 		return err
 	}
+	p.need(o, levelNeed{levelManaged, "a schedule", s.lineOf("")})
 	p.add(o, existing != nil, diffSchedules(existing.GetDefinition(), checked.GetSchedule()), func(ctx context.Context) error {
 		_, err := p.client.CreateSchedule(ctx, &waystationv1.CreateScheduleRequest{Name: s.name, Definition: s.definition})
 		return err

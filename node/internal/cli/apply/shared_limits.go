@@ -10,6 +10,7 @@ import (
 
 	"github.com/waystation/waystation/internal/protocol/nsmeta"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/command"
 )
 
 const (
@@ -67,6 +68,7 @@ func (p *planner) compareSharedLimit(ctx context.Context, o Object, x *wantedLim
 		return err
 	}
 	want := checked.GetSharedLimit() // has all settings, also the empty ones
+	p.need(o, levelNeed{command.LevelTenants, "a shared limit", x.lineOf("")})
 	p.add(o, existing != nil, diffSettings(existing.GetSettings(), want), func(ctx context.Context) error {
 		_, err := p.client.CreateSharedLimit(ctx, &waystationv1.CreateSharedLimitRequest{Name: x.name, Settings: want})
 		return err

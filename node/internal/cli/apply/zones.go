@@ -66,7 +66,9 @@ func (p *planner) compareZones(ctx context.Context, want *wantedZones) error {
 	if from, to := zonesText(have.GetPreferredZones()), zonesText(want.names); from != to {
 		fields = []FieldChange{{preferredZonesKey, from, to}}
 	}
-	p.add(Object{Kind: kindCluster, Name: have.GetName()}, true, fields, nil, func(ctx context.Context) error {
+	o := Object{Kind: kindCluster, Name: have.GetName()}
+	p.need(o, levelNeed{levelKeys, "a preferred zone", want.line})
+	p.add(o, true, fields, nil, func(ctx context.Context) error {
 		_, err := p.client.PreferZones(ctx, &waystationv1.PreferZonesRequest{Zones: want.names})
 		return err
 	})

@@ -1,0 +1,14 @@
+package apply
+
+import (
+	"testing"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/node/internal/command"
+)
+
+func TestLevelsMatchTheCluster(t *testing.T) {
+	testkit.Equal(t, "levels", []int{levelStartTime, levelWorkerRate, levelManaged, levelKeys, command.LevelTenants},
+		[]int{meta.FeatureStartTime, meta.FeatureWorkerRate, meta.FeatureManaged, meta.FeatureKeys, meta.FeatureTenants})
+}
