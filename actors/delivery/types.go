@@ -35,6 +35,8 @@ type Delivery struct {
 	Suspect bool
 	// Extra is set if the packet does not use the worker's credit.
 	Extra bool
+	// StartsFirst is set on the first packet of a lease that the worker should start before those that it has read ahead.
+	StartsFirst bool
 	// Superseded is the number of packets that this packet replaces. SupersededMetadata is the metadata of the oldest
 	// replaced packet, encoded as in wire.DeliveryView.
 	Superseded         uint64

@@ -14,8 +14,8 @@ type DeliveryView struct {
 	Redelivered bool
 	// RedriveOf and FirstSequence are as in Delivery; omitted if 0.
 	RedriveOf, FirstSequence uint64
-	// Suspect and Extra are as in Delivery.
-	Suspect, Extra bool
+	// Suspect, Extra and StartsFirst are as in Delivery.
+	Suspect, Extra, StartsFirst bool
 	// Superseded is the number of older packets that were skipped because this packet replaces them.
 	Superseded uint64
 	// SupersededMetadata is the metadata of the oldest replaced packet, as encoded protobuf map entries.
@@ -57,7 +57,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	expires, accepted := protoTimestamp(d.LeaseExpiresMs), protoTimestamp(d.AcceptedMs)
 	size := sizeUint(d.Sequence) + sizeUint(uint64(d.Attempt)) + sizeUint(d.LeaseToken) +
 		sizeUint(uint64(d.LeaseMs)) + sizeTime(expires) + sizeBool(d.Redelivered) + sizeTime(accepted) + sizeUint(d.RedriveOf) + sizeBool(d.Suspect) +
-		sizeUint(d.FirstSequence) + sizeBool(d.Extra) + sizeUint(d.Superseded) + len(d.SupersededMetadata) + sizeLen(len(d.Packet))
+		sizeUint(d.FirstSequence) + sizeBool(d.Extra) + sizeUint(d.Superseded) + len(d.SupersededMetadata) + sizeBool(d.StartsFirst) + sizeLen(len(d.Packet))
 	b = appendLen(b, 1<<3|byte(bytes), size)
 	b = appendUint(b, 2<<3|byte(varint), d.Sequence)
 	b = appendUint(b, 3<<3|byte(varint), uint64(d.Attempt))
@@ -72,6 +72,7 @@ func AppendDeliveryHead(b []byte, d *DeliveryView) []byte {
 	b = appendBool(b, 12<<3|byte(varint), d.Extra)
 	b = appendUint(b, 13<<3|byte(varint), d.Superseded)
 	b = append(b, d.SupersededMetadata...)
+	b = appendBool(b, 15<<3|byte(varint), d.StartsFirst)
 	return appendLen(b, 1<<3|byte(bytes), len(d.Packet))
 }
 

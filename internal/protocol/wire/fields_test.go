@@ -34,7 +34,7 @@ func TestReusedDeliveryViewHasEveryField(t *testing.T) {
 	packet := AppendPacket(nil, &PacketFields{RepoID: "r"})
 	var got DeliveryView
 	for _, want := range []DeliveryView{
-		{Packet: packet, Sequence: 1, Attempt: 2, LeaseToken: 3, LeaseMs: 4, LeaseExpiresMs: 5005, AcceptedMs: 6006, RedriveOf: 7, Suspect: true, Extra: true},
+		{Packet: packet, Sequence: 1, Attempt: 2, LeaseToken: 3, LeaseMs: 4, LeaseExpiresMs: 5005, AcceptedMs: 6006, RedriveOf: 7, Suspect: true, Extra: true, StartsFirst: true},
 		{Packet: packet, Redelivered: true},
 	} {
 		var response WorkResponseView

@@ -51,6 +51,8 @@ func (d *DeliveryView) parse(message []byte) (expires, accepted protoTime, err e
 			// Copy each pair, because another encoder may have put other fields between them, so that they do not form one slice of the input.
 			k, v, bad := parsePair(s.bytes)
 			d.SupersededMetadata, ok = AppendSupersededPair(d.SupersededMetadata, k, v), bad == nil
+		case 15<<3 | varint:
+			d.StartsFirst = s.value != 0
 		}
 	}
 	if !ok || s.malformed {

@@ -2027,8 +2027,11 @@ type Delivery struct {
 	Superseded uint64 `protobuf:"varint,13,opt,name=superseded,proto3" json:"superseded,omitempty"`
 	// SupersededMetadata is the metadata of the oldest packet that this packet replaces.
 	SupersededMetadata map[string]string `protobuf:"bytes,14,rep,name=superseded_metadata,json=supersededMetadata,proto3" json:"superseded_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// StartsFirst is true if the worker should start this lease before the leases that it has read ahead. It is set only on
+	// a lease's first packet. It is a hint, which a worker may ignore.
+	StartsFirst   bool `protobuf:"varint,15,opt,name=starts_first,json=startsFirst,proto3" json:"starts_first,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Delivery) Reset() {
@@ -2157,6 +2160,13 @@ func (x *Delivery) GetSupersededMetadata() map[string]string {
 		return x.SupersededMetadata
 	}
 	return nil
+}
+
+func (x *Delivery) GetStartsFirst() bool {
+	if x != nil {
+		return x.StartsFirst
+	}
+	return false
 }
 
 type Settlement struct {
@@ -18007,7 +18017,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"returnable\x18\x06 \x01(\bR\n" +
 	"returnable\x12\x1a\n" +
-	"\breturned\x18\a \x01(\rR\breturned\"\xf9\x05\n" +
+	"\breturned\x18\a \x01(\rR\breturned\"\xa4\x06\n" +
 	"\bDelivery\x129\n" +
 	"\x06packet\x18\x01 \x01(\v2\x19.waystation.v1.CodePacketB\x06\xe2\xf3\x18\x02 \x01R\x06packet\x12)\n" +
 	"\bsequence\x18\x02 \x01(\x04B\r\xe2\xf3\x18\t\x1a\arepo_idR\bsequence\x12\x18\n" +
@@ -18029,7 +18039,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"superseded\x18\r \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\n" +
 	"superseded\x12h\n" +
-	"\x13superseded_metadata\x18\x0e \x03(\v2/.waystation.v1.Delivery.SupersededMetadataEntryB\x06\xe2\xf3\x18\x02\b\x03R\x12supersededMetadata\x1aE\n" +
+	"\x13superseded_metadata\x18\x0e \x03(\v2/.waystation.v1.Delivery.SupersededMetadataEntryB\x06\xe2\xf3\x18\x02\b\x03R\x12supersededMetadata\x12)\n" +
+	"\fstarts_first\x18\x0f \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\vstartsFirst\x1aE\n" +
 	"\x17SupersededMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xeb\x03\n" +

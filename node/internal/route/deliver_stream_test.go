@@ -84,10 +84,10 @@ func TestResponseIsParsedInAnyOrder(t *testing.T) {
 	testkit.Equal(t, "a truncated message is refused", parseResponse(a[:len(a)-1], &peerv1.DeliverResponse{}) != nil, true)
 }
 
-func TestExtraDeliveryStaysExtra(t *testing.T) {
+func TestForwardedDeliveryKeepsItsFlags(t *testing.T) {
 	withHeldLease(t, func(t *testing.T, h *heldLease) {
 		d := deliveryOf(h.lease.Repo, 3)
-		d.Extra = true
+		d.Extra, d.StartsFirst = true, true
 		h.leader.answer(0, false, d)
 		synctest.Wait()
 		testkit.Equal(t, "taken", h.s.Take(1, nil), []delivery.Delivery{d})
