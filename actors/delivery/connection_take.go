@@ -91,7 +91,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 		dst = append(dst, Delivery{
 			Repo: x.l.repo, Seq: x.item.Seq, Token: x.l.token, Attempt: x.attempt, LeaseMs: x.l.leaseMs,
 			ExpiresMs: x.expiresMs, AcceptedMs: x.item.AcceptedMs, Redelivered: x.redelivered, RedriveOf: x.item.RedriveOf,
-			Suspect: x.at == 0 && x.l.suspect, FirstSeq: x.item.FirstSeq, Extra: x.item.Extra,
+			Suspect: x.at == 0 && x.l.suspect, StartsFirst: x.at == 0 && x.l.startsFirst, FirstSeq: x.item.FirstSeq, Extra: x.item.Extra,
 			Packet: slices.Clip(x.payload), buffer: x.buffer,
 		})
 		if r := x.item.Replaces; r != nil {

@@ -24,6 +24,7 @@ type openLease struct {
 	createdAt          time.Duration
 	hasOtherPriorities bool // the lane had packets of other priorities
 	suspect            bool // the first packet may have crashed its workers
+	startsFirst        bool // see Delivery.StartsFirst
 
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu

@@ -69,6 +69,7 @@ type session struct {
 	grantsInFlight int
 	reserved       int // credit that is reserved for grants
 	onDemand       onDemandCredit
+	overtaking     overtakingQuota
 	leases         *openLease
 	queue          fifo.Queue[*openLease] // leases with packets to hand out
 	growable       []*openLease           // the leases that wait for spare credit in order to grow

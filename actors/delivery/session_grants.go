@@ -233,7 +233,7 @@ func (s *session) addCountedGrant(cb *commandBatch, p *pickedLane, requester *Co
 	op := s.g.service.newGrantOp()
 	op.requester = requester
 	op.s, op.leader, op.w, op.lane, op.term, op.reserved = s, p.leader, p.w, p.lane, p.term, n.credit
-	op.at = time.Now()
+	op.at, op.promoted, op.newcomer = time.Now(), p.lane.IsPromoted(), p.lane.IsNewcomer()
 	op.cmd = repository.Grant{
 		Group: s.g.id, Repo: nocopy.Bytes(p.lane.Repo), Session: nocopy.Bytes(s.name), Worker: s.label.Load(),
 		MaxPackets: uint32(n.packets), MaxBytes: s.g.service.cfg.GrantBytes, LeaseMs: leaseMs, InTurn: inTurn,
@@ -254,6 +254,8 @@ type grantOp struct {
 	admission admission
 	tenant    string // if set, the grant must pass the group's tenantGate
 	claim     *tenantClaim
+	promoted  bool      // copied from the lane, which may change once it is back in the window
+	newcomer  bool      // copied likewise
 	at        time.Time // wall clock before the proposal; the promised time counts from here
 	cmd       repository.Grant
 	res       repository.GrantResult
@@ -332,6 +334,7 @@ func (op *grantOp) finish(cb *commandBatch) {
 	}
 	s.credit.Release(unused)
 	s.refundAsk(op.requester, unused)
+	l.startsFirst = op.promoted || s.overtaking.admit(op.newcomer)
 	s.linkLease(l)
 	l.requester = op.requester
 	h := s.conn

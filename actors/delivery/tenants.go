@@ -56,6 +56,28 @@ func (op *grantOp) chargeTenant() {
 	t.clock.Charge(op.lane, max(uint64(op.cmd.Cost), uint64(len(op.res.Packets))))
 }
 
+// Of a session's leases, one in overtakingInterval may start first in the worker, and overtakingBurst may do so in a row.
+const (
+	overtakingInterval = 4
+	overtakingBurst    = 8
+)
+
+// overtakingQuota limits how many of a session's leases start first, so that the worker's other leases do not starve. The zero
+// value allows a full burst.
+type overtakingQuota struct {
+	debt int // in leases: each lease repays one
+}
+
+// admit counts a new lease, and reports whether the lease starts first.
+func (q *overtakingQuota) admit(wanted bool) bool {
+	q.debt = max(q.debt-1, 0)
+	if !wanted || q.debt > (overtakingBurst-1)*(overtakingInterval-1) {
+		return false
+	}
+	q.debt += overtakingInterval
+	return true
+}
+
 // pickInTurn moves up to n lanes of a priority into cb.picked. It takes each from the partition that has the earliest turn.
 func (g *consumerGroup) pickInTurn(cb *commandBatch, priority repository.Priority, n int) {
 	from := len(cb.picked)

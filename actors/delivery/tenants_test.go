@@ -134,6 +134,54 @@ func TestNewTenantOvertakesAFlood(t *testing.T) {
 	}
 }
 
+// marks lets the worker take and finish n leases, one at a time. It returns the first letter of each repository, in upper case if the lease starts first.
+func (w *testWorker) marks(n int) (letters string) {
+	for range n {
+		held := w.take(1)
+		letter := held[0].Repo[:1]
+		if held[0].StartsFirst {
+			letter = strings.ToUpper(letter)
+		}
+		letters += letter
+		w.allDone(held)
+	}
+	return letters
+}
+
+func TestSmallTenantsAndPromotedLanesStartFirst(t *testing.T) {
+	for fairBy, small := range map[string]string{"owner": "S", "": "s"} {
+		withTenants(t, func(c *repository.GroupConfig) { c.FairBy = fairBy }, func(t *testing.T, d *deliveryHarness) {
+			d.sendEach(200, 1, wire.PacketFields{RepoID: "flood/"})
+			w := d.open(SessionConfig{Credit: 1})
+			w.marks(20) // the flood's first lane in each partition found its tenant idle
+			d.send("small/api", 1)
+			d.send("promoted/1", 1)
+			d.send("promoted/2", 1)
+			d.promote("promoted/2")
+			got := w.marks(183)
+			testkit.Equal(t, "marked leases of the flood", strings.Count(got, "F"), 0)
+			if !strings.Contains(got, small) || !strings.Contains(got, "P") {
+				t.Errorf("fair by %q: want %s and P in %s", fairBy, small, got)
+			}
+		})
+	}
+}
+
+func TestOneLeaseInFourStartsFirst(t *testing.T) {
+	withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
+		for i := range 40 {
+			d.send(fmt.Sprint("small", i, "/api"), 1)
+		}
+		w := d.open(SessionConfig{Credit: 1})
+		testkit.Equal(t, "leases", w.marks(20), "SSSSSSSSsssSsssSsssS")
+		d.send("promoted/api", 1)
+		d.promote("promoted/api")
+		if got := w.marks(2); !strings.Contains(got, "P") {
+			t.Errorf("the promoted lane does not start first: %s", got)
+		}
+	})
+}
+
 func TestNewTenantsGoInTheOrderOfArrival(t *testing.T) {
 	withTenants(t, byOwner, func(t *testing.T, d *deliveryHarness) {
 		const tenants = "zqamybxcwdve"

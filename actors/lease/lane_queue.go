@@ -68,6 +68,7 @@ func (q *laneQueue) first() *ReadyLane {
 
 // push adds a lane that has just become ready.
 func (q *laneQueue) push(l *ReadyLane) {
+	l.newcomer = q.turns != nil && l.Tenant != "" && q.tenants[l.Tenant] == nil
 	switch t := q.count(l); {
 	case t == nil:
 		q.enqueue(l, l.IsPromoted()) // the lane that was promoted last goes first

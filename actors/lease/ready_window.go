@@ -13,6 +13,7 @@ type ReadyLane struct {
 
 	newTenant  string // the tenant that a later event has named, if it differs from Tenant
 	state      laneState
+	newcomer   bool                  // see IsNewcomer
 	skipped    uint8                 // how often TakePreferred preferred a later lane
 	indexMs    int64                 // its time in the ready index; 0: unknown
 	generation uint64                // only the queuedLane with this generation is valid
@@ -32,6 +33,10 @@ const promotedTurn = -1
 
 // IsPromoted reports whether an operator has promoted the lane.
 func (l *ReadyLane) IsPromoted() bool { return l.Turn == promotedTurn }
+
+// IsNewcomer reports whether the lane's tenant had no other lane waiting at this priority when the lane arrived, neither in the
+// window nor left behind in the index. It is always false in a window without Turns.
+func (l *ReadyLane) IsNewcomer() bool { return l.newcomer }
 
 // assign sets the lane's place from an event. A promoted lane goes to the front of the highest priority.
 func (l *ReadyLane) assign(e *repository.LaneEvent) {
