@@ -70,6 +70,8 @@ type Delivery struct {
 	age    time.Duration // time from the grant to the delivery's arrival
 	extra  bool          // the packet uses no credit at the relay
 
+	startsFirst bool // the lease goes before those that the worker has read ahead
+
 	processTraceparent string // the traceparent that Tracer.StartProcess returned; may be empty
 }
 

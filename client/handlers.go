@@ -21,6 +21,11 @@ func (q *runQueue) push(l *leasedLane) {
 	q.Push(l)
 }
 
+func (q *runQueue) pushFront(l *leasedLane) {
+	l.runnable = true
+	q.PushFront(l)
+}
+
 func (q *runQueue) pop() *leasedLane {
 	l := q.Pop()
 	l.runnable = false
@@ -32,7 +37,11 @@ func (w *worker) schedule(l *leasedLane) {
 	if l.runnable || l.available() == 0 || !w.mayStart() {
 		return
 	}
-	w.runnable.push(l)
+	if l.queue[0].startsFirst && w.readAhead.isolatedLane == nil { // an isolated lane must be able to reach the front
+		w.runnable.pushFront(l)
+	} else {
+		w.runnable.push(l)
+	}
 	if w.goroutines-w.running < w.runnable.Len() && w.goroutines < w.cfg.concurrency {
 		w.startHandlerLoop()
 		return

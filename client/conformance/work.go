@@ -144,6 +144,9 @@ func (s *workStream) deliver(args words) {
 			LeaseExpiresAt: timestamppb.New(expires), AcceptedAt: timestamppb.Now(),
 		})
 	}
+	if args.value("starts_first") == "true" {
+		response.Deliveries[0].StartsFirst = true
+	}
 	s.sendMessage(message{response, args.value("compression")})
 }
 

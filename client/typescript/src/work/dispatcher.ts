@@ -76,7 +76,7 @@ export class Dispatcher {
     if (lane.runnable || lane.call !== undefined || lane.queue.length === 0) return;
     lane.runnable = true;
     lane.waitingSince = now;
-    if (first) this.runnable.unshift(lane);
+    if (first || lane.queue[0]?.startsFirst === true) this.runnable.unshift(lane);
     else this.runnable.push(lane);
   }
 

@@ -36,6 +36,7 @@ class Lane:
     renewals_sent: tuple[float, ...] = ()  # the send times of the unanswered renewals
     refused_for: float | None = None  # how long renewals have been refused (not just delayed) on this stream
     suspect = False
+    starts_first = False  # the grant goes before those that the worker has read ahead; cleared when it starts
     failed = False
     lost = False
     may_regain = False  # the lease was given up while disconnected, so the node may deliver the grant again
@@ -97,6 +98,7 @@ class Ledger:
             lane.failed, lane.handled, lane.handler_time, lane.known = False, 0, 0.0, set()
         lane.token, lane.lost, lane.may_regain, lane.renewals_sent = token, False, False, ()
         lane.granted_at, lane.suspect, lane.refused_for = now, grant.suspect, None
+        lane.starts_first = grant.starts_first
         lane.lease = lease = max(grant.lease_ms / 1000, 0.03)
         doubtful = age >= lease / 3
         lane.valid_until = 0.0 if doubtful else now - age + lease

@@ -15,7 +15,8 @@ _Columns = _proto.columns(
     "WorkResponse",
     *("ready", "draining", "returnable", "returned", "renewals"),
     *(f"settlements.{name}" for name in ("repo_id", "sequence", "error", "dead")),
-    *(f"deliveries.{name}" for name in ("sequence", "lease_token", "lease_ms", "suspect", "redelivered")),
+    *(f"deliveries.{name}" for name in ("sequence", "lease_token", "lease_ms")),
+    *(f"deliveries.{name}" for name in ("suspect", "redelivered", "starts_first")),
     *(f"deliveries.packet.{name}" for name in ("repo_id", "content", "content_crc32c", "content_encoding")),
     "deliveries.lease_expires_at.seconds",
     "deliveries.lease_expires_at.nanos",
@@ -30,6 +31,7 @@ class Grant(NamedTuple):
     expiry: float  # when the lease ends by the node's clock, or 0
     suspect: bool = False
     redelivered: bool = False
+    starts_first: bool = False
 
 
 class Response:
@@ -61,10 +63,13 @@ class Response:
         packets = list(map(Packet, source, itertools.count(), repos, sequences, tokens, contents))
         runs, leases = _runs(zip(repos, tokens, strict=True)), columns.lease_ms
         expiry = self._expiries(columns)
-        if len(leases) == len(packets) and not columns.suspect and not columns.redelivered:
+        if len(leases) == len(packets) and not (columns.suspect or columns.redelivered or columns.starts_first):
             return [Grant(packets[run], leases[run.start], expiry(run.start)) for run in runs]
         firsts = ((run, packets[run.start]._delivery) for run in runs)
-        return [Grant(packets[run], d.lease_ms, expiry(run.start), d.suspect, d.redelivered) for run, d in firsts]
+        return [
+            Grant(packets[run], d.lease_ms, expiry(run.start), d.suspect, d.redelivered, d.starts_first)
+            for run, d in firsts
+        ]
 
     def _contents(self, columns: Any, count: int) -> list[bytes | None]:
         """Return the verified contents. An element is None if `Packet._unpack` must process that content later."""

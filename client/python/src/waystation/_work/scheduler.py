@@ -211,7 +211,8 @@ class Scheduler(Session):
         """Return the time at which the next batch of `work_across` may start."""
         if len(self.runnable) >= across.size:
             return 0.0
-        return self.runnable[0].waiting_since + across.wait if self.runnable else math.inf
+        # The first lane is not always the oldest, because a grant may start first.
+        return min((lane.waiting_since for lane in self.runnable), default=math.inf) + across.wait
 
     def _start_isolated(self, lane: Lane, now: float) -> list[Packet]:
         others = [other for other in self.runnable if other is not lane and other.queue and not self.try_return(other)]

@@ -172,7 +172,10 @@ class Session:
         """Queue a repository for a handler, if it has waiting packets and none is running."""
         if lane.queue and not lane.running and not lane.runnable:
             lane.runnable, lane.waiting_since = True, now
-            self.runnable.append(lane)
+            if lane.starts_first:
+                self.runnable.appendleft(lane)
+            else:
+                self.runnable.append(lane)
 
     def pop_runnable(self, now: float) -> Lane | None:
         """Return the next repository that may start. Skip one whose lease may have expired, until that is renewed."""
@@ -180,6 +183,7 @@ class Session:
             lane = self.runnable.popleft()
             lane.runnable = False
             if lane.queue and not lane.running and now < lane.valid_until:
+                lane.starts_first = False
                 return lane
         return None
 

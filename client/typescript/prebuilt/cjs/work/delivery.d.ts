@@ -19,6 +19,8 @@ export declare class Delivery implements BatchPacket, Limited {
     redelivered: boolean;
     /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra: boolean;
+    /** Whether the lease goes before those that the worker has read ahead. */
+    startsFirst: boolean;
     finished: boolean;
     result: unknown;
     reportedCost: number | undefined;

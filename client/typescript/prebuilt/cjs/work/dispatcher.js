@@ -68,7 +68,7 @@ class Dispatcher {
             return;
         lane.runnable = true;
         lane.waitingSince = now;
-        if (first)
+        if (first || lane.queue[0]?.startsFirst === true)
             this.runnable.unshift(lane);
         else
             this.runnable.push(lane);

@@ -30,6 +30,8 @@ export class Delivery {
     redelivered = false;
     /** Whether the node sent this packet beyond the batch size, to clear a backlog. It does not count against the worker's credit. */
     extra = false;
+    /** Whether the lease goes before those that the worker has read ahead. */
+    startsFirst = false;
     finished = false;
     result = undefined;
     reportedCost;
@@ -96,6 +98,9 @@ export class Delivery {
                     if (this.supersededMetadata === NO_PAIRS)
                         this.supersededMetadata = {};
                     reader.pair(this.supersededMetadata);
+                    break;
+                case 15:
+                    this.startsFirst = reader.bool();
                     break;
                 default: reader.skip();
             }

@@ -65,7 +65,7 @@ export class Dispatcher {
             return;
         lane.runnable = true;
         lane.waitingSince = now;
-        if (first)
+        if (first || lane.queue[0]?.startsFirst === true)
             this.runnable.unshift(lane);
         else
             this.runnable.push(lane);
