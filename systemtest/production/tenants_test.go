@@ -38,12 +38,14 @@ func TestActivityNamesRunningPacketsAndTenants(t *testing.T) {
 const (
 	floodHandlers = 32
 	packetWork    = 50 * time.Millisecond
-	floodPhase    = 40 * time.Second
+	// A killed leader stalls about 25 samples. The phase is long enough that they stay well below 1 % of all, and do not decide p99.
+	floodPhase = 120 * time.Second
+	// paidPackets is twice what the handlers can finish in a phase, so the paid tenant stays busy.
+	paidPackets = 2 * floodHandlers * int(floodPhase/packetWork)
 )
 
 // BenchmarkTenantFlood measures what one tenant's flood does to fifty tenants that each send a packet a second. It
-// runs them once without the flood, and once with it and a second busy tenant of weight 3. A third phase repeats the flood
-// with a worker that reads less ahead. Each phase kills a leader.
+// runs them once without the flood, and once with it and a second busy tenant of weight 3. Each phase kills a leader.
 func BenchmarkTenantFlood(b *testing.B) {
 	x := &floodRun{b: b, cluster: testkit.Must(production.Start(b.Context(), b.TempDir()))}
 	b.Cleanup(x.cluster.Stop)
@@ -53,10 +55,9 @@ func BenchmarkTenantFlood(b *testing.B) {
 	for b.Loop() {
 		x.measure("quiet")
 		x.flood("flood", 100_000, 10)
-		x.flood("paid", 10_000, 10)
+		x.flood("paid", paidPackets/10, 10)
 		handled := x.measure("flood")
 		b.ReportMetric(float64(handled["paid"])/float64(handled["flood"]), "paid/flood")
-		x.measure("credit", client.WithCredit(floodHandlers*5/4))
 	}
 	b.ReportMetric(0, "ns/op")
 }
@@ -88,7 +89,7 @@ func (x *floodRun) flood(tenant string, repos, each int) {
 
 // measure runs the workers and the small tenants for one phase. It reports the time from sending to the handler's
 // start, and how busy the handlers were. It returns the number of packets of each tenant.
-func (x *floodRun) measure(phase string, options ...client.WorkOption) (handled map[string]int) {
+func (x *floodRun) measure(phase string) (handled map[string]int) {
 	ctx, cancel := context.WithTimeout(x.b.Context(), floodPhase)
 	defer cancel()
 	var running sync.WaitGroup
@@ -108,7 +109,7 @@ func (x *floodRun) measure(phase string, options ...client.WorkOption) (handled 
 			}
 			busy += time.Since(begun)
 			return nil
-		}, append(options, client.WithConcurrency(floodHandlers))...)
+		}, client.WithConcurrency(floodHandlers))
 	})
 	running.Go(func() {
 		cadence.Sleep(ctx, floodPhase/2)
@@ -123,6 +124,7 @@ func (x *floodRun) measure(phase string, options ...client.WorkOption) (handled 
 	for name, at := range map[string]int{"p50": 50, "p90": 90, "p99": 99} {
 		x.b.ReportMetric(float64(waits[len(waits)*at/100].Milliseconds()), phase+"-"+name+"-ms")
 	}
+	x.b.ReportMetric(float64(slices.Max(waits).Milliseconds()), phase+"-max-ms")
 	x.b.ReportMetric(100*float64(busy)/float64(floodHandlers*floodPhase), phase+"-busy-%")
 	return handled
 }
