@@ -88,6 +88,7 @@ func (t *Stage) DiscardInSteps(after func(bytes int64, took time.Duration) bool)
 // range. ErrCorrupt means that the state is damaged at a boundary of the range; the state is then
 // unchanged.
 func (s *State) Install(g RaftGroupID, lower, upper []byte) error {
+	defer s.noteReplaced(lower, upper)
 	err := s.drain(lower, upper)
 	if err == nil {
 		err = s.kv.Install(g, lower, upper)

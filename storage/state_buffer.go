@@ -51,6 +51,7 @@ type writeBuffer struct {
 	drainErr   error        // set if a drain failed; its table stays in draining
 	drainEnded sync.Cond
 	kvVersion  uint64 // incremented whenever the family changes in the KV
+	watch      *Watch // usually nil
 }
 
 func newWriteBuffer(f keyFamily) *writeBuffer {

@@ -90,8 +90,10 @@ func (s *State) commit(b *StateBatch) error {
 			return err
 		}
 		buf.kvVersion++
+		buf.noteWrites(b)
 		return b.commitToKV(s.kv)
 	}
+	buf.noteWrites(b)
 	to := buf.active
 	before := len(to.arena)
 	for i := range b.writes {
@@ -119,6 +121,7 @@ func (s *State) commitMixed(b *StateBatch) error {
 			return err
 		}
 		buf.kvVersion++
+		buf.noteWrites(b)
 	}
 	return b.commitToKV(s.kv)
 }
