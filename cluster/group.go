@@ -57,6 +57,8 @@ type raftGroup struct {
 	bytesAtSnapshot atomic.Int64  // sizes.totalBytes when the newest of those snapshots was taken
 	snapshotTo      atomic.Uint64 // the id of the replica that receives the newest snapshot
 	logPinned       atomic.Bool   // a snapshot being sent reads the log: do not truncate
+	pinnedFrom      atomic.Uint64 // the first entry that a view from Engine.PinnedView needs, or 0
+	pinWasHit       atomic.Bool   // that view has prevented a truncation
 	catchUpBytes    atomic.Int64  // the core's CatchUpBytes
 	farCatchUpBytes atomic.Int64  // a copy of the core's FarCatchUpBytes for other goroutines
 	applied         atomic.Uint64

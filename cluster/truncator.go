@@ -84,6 +84,9 @@ func (t *truncator) truncate(g *raftGroup, upTo uint64) {
 	if g.logPinned.Load() {
 		return // unpinLog retries
 	}
+	if g.viewBlocksTruncation(upTo) {
+		return
+	}
 	var floor uint64
 	if hold := t.holdLimit(g); t.heldBytes(g) > hold {
 		floor = g.sizes.floor(hold)

@@ -30,6 +30,12 @@ func (p *StateView) Records() storage.Reader {
 	return p.group.sm.SpilledView(p.State, func(index uint64) ([]byte, error) { return p.group.readEntry(p.State, index) })
 }
 
+// ReadEntry returns the data of an entry whose payloads the view's state has not spilled. The data must not be modified.
+func (p *StateView) ReadEntry(index uint64) ([]byte, error) { return p.group.readEntry(p.State, index) }
+
+// ReleaseEntries lets the engine delete the entries that it keeps for the view. Afterwards only State may be read.
+func (p *StateView) ReleaseEntries() { p.unpin() }
+
 // Close releases the view. It does nothing if the view is nil.
 func (p *StateView) Close() {
 	if p != nil && p.State != nil {
@@ -167,6 +173,50 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 		return nil, fmt.Errorf("view state of group %d: %w", g, p.err)
 	}
 	return p.view, nil
+}
+
+// PinnedView returns a view of the current state of group g at once, for short reads. The log keeps the view's unspilled entries
+// until ReleaseEntries or Close is called. Until then, another call for the group returns ErrBusy.
+func (e *Engine) PinnedView(g storage.RaftGroupID) (view *StateView, _ error) {
+	gr := e.group(g)
+	if gr == nil {
+		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
+	}
+	err := e.inApplyLoop(func() error {
+		if err := gr.checkStateUsable(); err != nil {
+			return err
+		}
+		first := uint64(1)
+		if sm, ok := gr.sm.(Detacher); ok {
+			first += sm.Spilled()
+		}
+		if !gr.pinnedFrom.CompareAndSwap(0, first) {
+			return ErrBusy
+		}
+		view = e.applier.openView(gr)
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("view state of group %d: %w", g, err)
+	}
+	unpinFiles := view.unpin
+	view.unpin = sync.OnceFunc(func() {
+		unpinFiles()
+		if gr.pinnedFrom.Store(0); gr.pinWasHit.Swap(false) {
+			e.truncator.retry(gr)
+		}
+	})
+	return view, nil
+}
+
+// viewBlocksTruncation reports whether a pinned view needs an entry up to the given index. Its release then retries the truncation.
+func (g *raftGroup) viewBlocksTruncation(upTo uint64) bool {
+	if first := g.pinnedFrom.Load(); first == 0 || upTo < first {
+		return false
+	}
+	g.pinWasHit.Store(true)
+	first := g.pinnedFrom.Load() // the view may have been released meanwhile
+	return first != 0 && upTo >= first
 }
 
 // viewResult is the apply loop's answer to a request for a view of a group's state. Either the
