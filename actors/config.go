@@ -8,20 +8,23 @@ import (
 	"github.com/waystation/waystation/actors/timing"
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/storage"
 )
 
 // Config configures a Relay.
 type Config struct {
-	// Partitions is the number of partitions, fixed when the cluster is created.
+	// Partitions is the number of partitions with which the cluster was created. Splits is the number of splits
+	// that are known at the start; see Relay.SetLayout.
 	Partitions int
+	Splits     int
 	// HashSeed spreads repositories over partitions; part of the storage format.
 	HashSeed uint64
 	// Limits bound the size of a packet and of its fields. Offer refuses a packet that exceeds
 	// them.
 	Limits wire.Limits
-	// Machine configures each partition's core.
+	// Machine configures the core of each of the cluster's first partitions. A split divides its memory among the children.
 	Machine repository.Options
 
 	// MailboxPackets and MailboxBytes bound the mailbox of one repository's actor.
@@ -97,6 +100,9 @@ type Config struct {
 	// letter. It may be called at any time and must not block. Nil means that there are no other
 	// replicas.
 	Damaged func(g storage.RaftGroupID, err error) bool
+	// OnSeal is called when this node has applied a partition's seal, or has received it in a snapshot. It is not called
+	// for a seal from before the start. It must not block, and may be nil.
+	OnSeal func(partition.ID)
 }
 
 // DefaultConfig returns the documented defaults.
@@ -136,6 +142,7 @@ func (c *Config) Validate() error {
 		"restart delay":         int(c.RestartMin),
 	})}
 	errs.AddIf(c.Partitions > 1<<16, "partitions: %d, at most 65,536", c.Partitions)
+	errs.AddIf(c.Splits < 0 || c.Splits > max(partition.MaxCount-c.Partitions, 0), "splits: %d, must leave at most %d partitions", c.Splits, partition.MaxCount)
 	errs.AddIf(c.RestartMax < c.RestartMin, "restart delay: largest %v is below smallest %v", c.RestartMax, c.RestartMin)
 	for _, b := range []struct {
 		name  string

@@ -29,7 +29,7 @@ func (p *Partition) maxEntryBytes() int {
 		return meanBytes // a short queue is never split because of other partitions
 	}
 	led, all := 0, int64(0)
-	for _, x := range p.relay.partitions {
+	for _, x := range p.relay.Partitions() {
 		if x.term.Load() != 0 {
 			led++
 			all += x.waitingBytes.Load()

@@ -141,7 +141,7 @@ func (in *inboundFrame) groupByRepo(limits *wire.Limits, seed uint64) {
 		}
 		hash := hashRepo(seed, p.Repo)
 		if p.DeliverAfterMs > 0 {
-			if refusal := in.relay.partitions[partitionOfHash(hash, len(in.relay.partitions))].checkDelay(in.frame.Namespace, p.DeliverAfterMs); refusal != nil {
+			if refusal := in.relay.partitionOfHash(hash).checkDelay(in.frame.Namespace, p.DeliverAfterMs); refusal != nil {
 				in.results = append(in.results, in.refusedResult(int32(i), refusal))
 				continue
 			}
@@ -178,7 +178,7 @@ func (in *inboundFrame) findActors() {
 	r := in.relay
 	for i := range in.batches {
 		o := &in.batches[i]
-		p := r.partitions[partitionOfHash(o.hash, len(r.partitions))]
+		p := r.partitionOfHash(o.hash)
 		x, refusal := p.registry.find(o.hash, in.storedName(in.packet(o.head)))
 		if refusal != nil {
 			in.refuseChain(o.head, refusal)

@@ -13,13 +13,13 @@ func (r *Relay) CheckInvariants(idle bool) error {
 		return nil
 	}
 	var c invariantCheck
-	for _, p := range r.partitions {
+	for _, p := range r.partitions.All() {
 		p.mu.Lock()
 		idle = idle && !p.lingering
 		p.mu.Unlock()
 	}
 	led := 0
-	for _, p := range r.partitions {
+	for _, p := range r.partitions.All() {
 		if _, leads := p.Leading(); leads {
 			led++
 		}

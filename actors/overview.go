@@ -14,7 +14,7 @@ import (
 // TakeAccepted returns how many packets this node has accepted in each namespace since the previous call.
 func (r *Relay) TakeAccepted() map[namespace.ID]uint64 {
 	sum := map[namespace.ID]uint64{}
-	for _, p := range r.partitions {
+	for _, p := range r.partitions.All() { // a retired partition may have accepted packets since the previous call
 		p.recent.TakeAccepted(sum)
 	}
 	return sum

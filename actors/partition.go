@@ -35,6 +35,8 @@ type PartitionListener interface {
 	// WalkStarted reports that an entry of this leader has stored a mark, or created a group with a
 	// filter, so that walk commands are due.
 	WalkStarted(p *Partition)
+	// Retired reports that the partition has been split. It is the last call for the partition, on leaders and followers.
+	Retired(p *Partition)
 }
 
 // Arrival is the number of packets for one repository in an entry that is about to be proposed.
@@ -73,6 +75,7 @@ type Partition struct {
 	settles           fifo.Queue[pendingSettle]
 	grants            fifo.Queue[pendingGrant]
 	commands          fifo.Queue[pendingCommand]
+	seals             fifo.Queue[pendingCommand] // each gets an entry of its own
 	leadershipChanges []leadershipChange
 	idle              bool // the loop waits for something to propose
 	lingering         bool // the loop waits for its beat, a full entry or an urgent command
@@ -87,25 +90,23 @@ type Partition struct {
 	loop     partitionLoop
 }
 
-func newPartition(r *Relay, id repository.PartitionID, state *storage.State) (*Partition, error) {
+// newPartition returns a partition whose records are not loaded yet.
+func newPartition(r *Relay, id repository.PartitionID) *Partition {
 	p := &Partition{
 		id: id, relay: r,
 		wake: make(chan struct{}, 1), reported: make(chan *entry, maxEntriesInFlight),
 		drained: make(chan struct{}), quit: make(chan struct{}),
 	}
-	var err error
-	p.State, err = applied.Open(id, state, applied.Config{
-		Machine: r.cfg.Machine, Log: r.proposer, Damaged: r.cfg.Damaged, Reloaded: r.requestIDLoad,
+	divisor := r.Layout().Divisor(id)
+	p.State = applied.New(id, r.state, applied.Config{
+		Machine: r.cfg.Machine.Divided(divisor / r.cfg.Partitions), Log: r.proposer, Damaged: r.cfg.Damaged, Reloaded: r.requestIDLoad, OnSeal: p.onSeal,
 		Leading: func() bool { return p.term.Load() != 0 },
 		Refused: func(why *refuse.Refusal) { r.metrics.countRefusals(why, 1) },
 	})
-	if err != nil {
-		return nil, err
-	}
 	p.group, p.Spiller = p.Group(), maintenance.NewSpiller(p.State)
-	p.registry.partition, p.recent.Partitions, p.commits.Partitions = p, r.cfg.Partitions, r.cfg.Partitions
+	p.registry.partition, p.recent.Partitions, p.commits.Partitions = p, divisor, divisor
 	p.loop.packer.partition = p
-	return p, nil
+	return p
 }
 
 // Parked reports whether the repository is parked because its actor kept panicking.
@@ -121,7 +122,7 @@ func (p *Partition) Leading() (term uint64, ok bool) {
 	return term, term != 0
 }
 
-// maxPendingCommands bounds each of the three command queues. The sessions' credit normally keeps
+// maxPendingCommands bounds each of the command queues. The sessions' credit normally keeps
 // them much shorter; this limit protects the memory if that fails.
 const maxPendingCommands = 1 << 16
 
@@ -256,7 +257,7 @@ func (p *Partition) wakeLoop() { cadence.Wake(p.wake) }
 
 // pendingLocked counts the queued commands and packets.
 func (p *Partition) pendingLocked() int {
-	return p.settles.Len() + p.grants.Len() + p.commands.Len() + p.batcher.Packets()
+	return p.settles.Len() + p.grants.Len() + p.commands.Len() + p.seals.Len() + p.batcher.Packets()
 }
 
 func (p *Partition) closedRefusalLocked() *refuse.Refusal {
@@ -272,11 +273,5 @@ func (p *Partition) closedRefusalLocked() *refuse.Refusal {
 // Barrier is a read barrier. It calls done once a majority has confirmed this leader, and
 // everything that was acknowledged before the call is applied here. An error is a *refuse.Refusal.
 func (p *Partition) Barrier(done func(error)) {
-	p.relay.proposer.ReadIndex(p.group, func(_ uint64, err error) {
-		if err != nil {
-			done(p.relay.proposerRefusal(err))
-			return
-		}
-		done(nil)
-	})
+	p.relay.proposer.ReadIndex(p.group, func(_ uint64, err error) { done(p.barrierRefusal(err)) })
 }

@@ -12,7 +12,7 @@ type leadershipChange struct {
 	lead bool
 }
 
-// LeaderStart opens the intake, after the requests of the previous term are answered.
+// LeaderStart opens the intake, after the requests of the previous term are answered. A sealed or retired partition ignores it.
 func (p *Partition) LeaderStart(term uint64) { p.queueLeadershipChange(leadershipChange{term, true}) }
 
 // LeaderStop closes the intake at once. Queued requests are refused, and the entries in flight are
@@ -21,6 +21,9 @@ func (p *Partition) LeaderStop(term uint64) { p.queueLeadershipChange(leadership
 
 func (p *Partition) queueLeadershipChange(c leadershipChange) {
 	p.mu.Lock()
+	if p.hasEnded() { // only the end of the last term matters, and the loop may be gone
+		c.lead, p.leadershipChanges = false, p.leadershipChanges[:0]
+	}
 	if !c.lead {
 		p.setTerm(0)
 	}
@@ -90,7 +93,7 @@ func (p *Partition) beginTerm(term uint64) {
 func (p *Partition) endTerm(refusal *refuse.Refusal) {
 	p.mu.Lock()
 	p.setTerm(0)
-	e := &entry{partition: p, settles: p.settles.TakeAll(), grants: p.grants.TakeAll(), commands: p.commands.TakeAll()}
+	e := &entry{partition: p, settles: p.settles.TakeAll(), grants: p.grants.TakeAll(), commands: append(p.commands.TakeAll(), p.seals.TakeAll()...)}
 	p.batcher.DrainAll(func(items []intake.FlowItem[queuedPacket]) {
 		for i := range items {
 			e.queued = append(e.queued, items[i].Value)
@@ -135,9 +138,12 @@ func (p *Partition) signalDrained() {
 	p.mu.Lock()
 	empty := p.draining && p.loop.pipeline.entries.Len() == 0 && p.pendingLocked() == 0
 	p.mu.Unlock()
-	if !empty {
-		return
+	if empty {
+		p.closeDrained()
 	}
+}
+
+func (p *Partition) closeDrained() {
 	select {
 	case <-p.drained:
 	default:

@@ -84,6 +84,10 @@ func (p *Partition) run() {
 		for p.mayPropose() && p.propose() { //nolint:revive // the second mayPropose sets the timer for the next entry
 		}
 		p.answerFinishedEntry()
+		if p.isRetired() && p.loop.pipeline.entries.Len() == 0 {
+			p.retire()
+			return
+		}
 		p.signalDrained()
 	}
 }
@@ -118,6 +122,10 @@ func (p *Partition) fillEntry(e *entry) bool {
 		p.loop.lingerUntil = 0
 		p.idle = true
 		return false
+	}
+	if p.seals.Len() > 0 {
+		e.commands = append(e.commands, p.seals.Pop())
+		return true
 	}
 	urgent := pending > p.batcher.Packets() || p.draining
 	paused := p.packetsPaused()
@@ -177,7 +185,7 @@ func (p *Partition) currentBeat() *beatClock {
 	switch r := p.relay; {
 	case r.hasNoFollowers(p.group):
 		return &r.noFollowerBeat
-	case int(r.ledPartitions.Load()) == len(r.partitions):
+	case int(r.ledPartitions.Load()) == r.Layout().Count():
 		return &r.soleLeaderBeat
 	default:
 		return &r.sharedBeat

@@ -155,6 +155,16 @@ func (g *actorRegistry) stopAll(refusal *refuse.Refusal) {
 	}
 }
 
+// release frees the memory of a registry whose actors have all stopped.
+func (g *actorRegistry) release() {
+	for i := range g.shards {
+		s := &g.shards[i]
+		s.mu.Lock()
+		s.repos, s.parked, s.filterLost = hashtable.Table[activeRepo]{}, nil, nil
+		s.mu.Unlock()
+	}
+}
+
 // park stops a repository's actor until Unpark.
 func (g *actorRegistry) park(r *activeRepo) {
 	s := g.shard(r.hash)

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors/intake"
+	"github.com/waystation/waystation/actors/internal/partitionset"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
@@ -41,7 +42,9 @@ type Relay struct {
 	logger         *slog.Logger
 	metrics        *relayMetrics
 	started        time.Time
-	partitions     []*Partition
+	state          *storage.State
+	partitions     partitionset.Set[Partition]
+	splits         atomic.Int32 // written under layoutMu
 	intake         intakeBudget
 	sharedBeat     beatClock
 	soleLeaderBeat beatClock // while this node leads all partitions
@@ -50,6 +53,9 @@ type Relay struct {
 	bytesInFlight  atomic.Int64 // the total size of all partitions' entries in flight
 	ledPartitions  atomic.Int32
 	beatTimer      *beatTimer // nil if there are no beats
+
+	layoutMu sync.Mutex   // guards withLoop, and the start of the drain
+	withLoop []*Partition // the partitions whose loops were started
 
 	system             *actor.ActorSystem
 	root               *actor.RootContext
@@ -94,7 +100,7 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 		return nil, fmt.Errorf("open relay: %w", err)
 	}
 	r := &Relay{
-		cfg: cfg, proposer: proposer, logger: logger, metrics: newRelayMetrics(cfg.Namespaces), started: time.Now(),
+		cfg: cfg, proposer: proposer, state: state, logger: logger, metrics: newRelayMetrics(cfg.Namespaces), started: time.Now(),
 		tooManyActors: make(chan struct{}, 1), idLoadWanted: make(chan struct{}, 1), stopping: make(chan struct{}),
 	}
 	r.intake.budget = intake.NewBudget(cfg.IntakeBytes)
@@ -103,12 +109,12 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	r.noFollowerBeat.period, r.noFollowerBeat.wallOffset = cfg.NoFollowerBeat, r.sharedBeat.wallOffset
 	r.farBeat.period, r.farBeat.wallOffset = cfg.FarBeat, r.sharedBeat.wallOffset
 	r.noFollowerBeat.minPackets = noFollowerFlowPackets
-	for id := range cfg.Partitions {
-		p, err := newPartition(r, repository.PartitionID(id), state)
-		if err != nil {
+	r.splits.Store(int32(cfg.Splits))
+	r.partitions.Create = r.createPartition
+	for _, p := range r.Partitions() {
+		if err := p.Load(); err != nil {
 			return nil, fmt.Errorf("open relay: %w", err)
 		}
-		r.partitions = append(r.partitions, p)
 	}
 	if err := r.registerMetrics(reg); err != nil {
 		return nil, err
@@ -133,8 +139,8 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 	)
 	shrinkProcessRegistry(r.system)
 	r.root = r.system.Root.Copy().WithGuardian(r.supervisor)
-	for _, p := range r.partitions {
-		r.loops.Go(p.run)
+	for _, p := range r.Partitions() {
+		r.startLoop(p)
 	}
 	r.loops.Go(r.runPassivation)
 	r.loops.Go(r.runIDLoader)
@@ -151,30 +157,10 @@ func (r *Relay) listener() PartitionListener {
 	return nil
 }
 
-// Layout returns the cluster's partitions, as far as this node knows.
-func (r *Relay) Layout() partition.Layout { return partition.Layout{Initial: r.cfg.Partitions} }
-
-// Partitions lists the live partitions in the order of their ranges. The index is not the id. The slice must not be changed.
-func (r *Relay) Partitions() []*Partition { return r.partitions }
-
-// Partition returns a partition of this node.
-func (r *Relay) Partition(id repository.PartitionID) *Partition {
-	return r.partitions[id]
-}
-
-// PartitionOf is the partition that a repository belongs to.
-func (r *Relay) PartitionOf(repo []byte) repository.PartitionID {
-	return PartitionOf(r.cfg.HashSeed, r.cfg.Partitions, repo)
-}
-
-// PartitionOf returns the partition of repo among n. The space of xxHash64 with seed is divided
+// PartitionOf returns the partition of repo among n that have not been split. The space of xxHash64 with seed is divided
 // into n equal ranges. This is part of the storage format.
 func PartitionOf(seed uint64, n int, repo []byte) repository.PartitionID {
-	return partitionOfHash(hashRepo(seed, repo), n)
-}
-
-func partitionOfHash(hash uint64, n int) repository.PartitionID {
-	return repository.PartitionID(partition.ForHash(hash, n))
+	return repository.PartitionID(partition.ForHash(hashRepo(seed, repo), n))
 }
 
 func hashRepo(seed uint64, repo []byte) uint64 { return partition.Hash(seed, repo) }
@@ -215,7 +201,7 @@ func (r *Relay) sumDepths(each func(*repository.View, depthVisitor)) map[string]
 
 // viewReported calls view with the state of each partition that this node leads or reports for.
 func (r *Relay) viewReported(view func(*repository.View)) {
-	for _, p := range r.partitions {
+	for _, p := range r.Partitions() {
 		if _, leads := p.Leading(); leads || r.cfg.ReportsForLeaderless != nil && r.cfg.ReportsForLeaderless(p.Group()) {
 			p.Read(view)
 		}
@@ -229,7 +215,7 @@ func (r *Relay) Parked(repo string) bool {
 
 // ParkedRepositories lists the parked repositories, in no order.
 func (r *Relay) ParkedRepositories() (repos []string) {
-	for _, p := range r.partitions {
+	for _, p := range r.Partitions() {
 		repos = p.registry.listParked(repos)
 	}
 	return repos
@@ -268,13 +254,15 @@ func (r *Relay) proposerRefusal(err error) *refuse.Refusal {
 // be called before the raft engine stops. A second call waits for the first.
 func (r *Relay) Stop(ctx context.Context) (err error) {
 	r.stopOnce.Do(func() {
-		r.draining.Store(true)
-		for _, p := range r.partitions {
+		r.layoutMu.Lock()
+		r.draining.Store(true) // withLoop does not change any more
+		r.layoutMu.Unlock()
+		for _, p := range r.withLoop {
 			p.beginDrain()
 		}
 		err = r.awaitDrained(ctx)
 		close(r.stopping)
-		for _, p := range r.partitions {
+		for _, p := range r.withLoop {
 			close(p.quit)
 		}
 		if r.beatTimer != nil {
@@ -290,7 +278,7 @@ func (r *Relay) Stop(ctx context.Context) (err error) {
 }
 
 func (r *Relay) awaitDrained(ctx context.Context) error {
-	for _, p := range r.partitions {
+	for _, p := range r.withLoop {
 		if !cadence.Receive(ctx, p.drained) {
 			return fmt.Errorf("drain relay: %w", context.Cause(ctx))
 		}
@@ -303,7 +291,7 @@ func (r *Relay) awaitDrained(ctx context.Context) error {
 func (r *Relay) runIDLoader() {
 	for {
 		begin, ids := time.Now(), 0
-		for _, p := range r.partitions {
+		for _, p := range r.Partitions() {
 			ids += p.LoadIDs(r.stopping, r.logger)
 		}
 		if ids > 0 {

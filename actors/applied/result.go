@@ -42,6 +42,12 @@ func (p *freeList[T]) get() *T {
 	return new(T)
 }
 
+func (p *freeList[T]) clear() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.free = nil
+}
+
 func (p *freeList[T]) put(v *T) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

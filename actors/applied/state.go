@@ -35,6 +35,8 @@ type Config struct {
 	Leading func() bool
 	// Refused counts a refusal of Watch.
 	Refused func(*refuse.Refusal)
+	// OnSeal is called after Apply has sealed the partition, or Installed has found it sealed. It may be nil.
+	OnSeal func()
 }
 
 // State is the applied state of one partition. It is safe for concurrent use.
@@ -46,37 +48,92 @@ type State struct {
 
 	mu      sync.Mutex // guards machine and loadErr
 	machine *repository.Machine
-	loadErr error // the records are damaged, and machine is an empty placeholder
+	loadErr error // the records are damaged or not loaded yet, and machine is an empty placeholder
 
 	results   freeList[Result]
 	limits    limitsCache
 	lastSpill atomic.Pointer[repository.SpillRecord] // see readSpillBesideApply
 	lastErase atomic.Uint64                          // a copy of the machine's LastErase, readable without the lock
+	seal      atomic.Pointer[storage.LogPosition]    // a copy of the machine's Sealed; nil if there is no seal
 	watches   watchTable
 	nextApply chan struct{} // the channel that NextApply returns, or nil if no caller waits; guarded by mu
 }
 
-// Open loads a partition's state from db. Damaged records do not fail Open, so that the other
-// partitions can start: Applied returns the error, and the raft engine quarantines the replica.
-func Open(id repository.PartitionID, db *storage.State, cfg Config) (*State, error) {
-	m, err := repository.New(id, Reader(db), cfg.Machine)
-	loadErr := err
-	if errors.As(err, new(*repository.CorruptError)) || errors.Is(err, storage.ErrCorrupt) {
-		m, err = repository.New(id, Reader(emptyReader{}), cfg.Machine)
-	}
+var errNotLoaded = errors.New("the records are not loaded")
+
+// New returns a State that looks empty until Load, Applied or Installed has read the partition's records from db.
+func New(id repository.PartitionID, db *storage.State, cfg Config) *State {
+	m, err := repository.New(id, Reader(emptyReader{}), cfg.Machine)
 	if err != nil {
-		return nil, fmt.Errorf("open partition: %w", err)
+		panic("applied: " + err.Error()) // only a read can fail
 	}
-	s := &State{cfg: cfg, id: id, db: db, machine: m, loadErr: loadErr}
+	s := &State{cfg: cfg, id: id, db: db, machine: m, loadErr: errNotLoaded}
 	s.lower, s.upper = m.KeyRange()
-	s.lastErase.Store(m.LastErase())
+	return s
+}
+
+// Open is New followed by Load.
+func Open(id repository.PartitionID, db *storage.State, cfg Config) (*State, error) {
+	s := New(id, db, cfg)
+	if err := s.Load(); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 
-// ID is the partition's number.
+// Load reads the records of a new State. Damaged records do not fail Load, so that the other
+// partitions can start: Applied returns the error, and the raft engine quarantines the replica.
+func (s *State) Load() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.loadLocked(); err != nil && !errors.Is(s.WrapError(err), storage.ErrCorrupt) {
+		return fmt.Errorf("open partition: %w", err)
+	}
+	return nil
+}
+
+func (s *State) loadLocked() error {
+	m, err := repository.New(s.id, Reader(s.db), s.cfg.Machine)
+	if err == nil {
+		s.setMachineLocked(m)
+	}
+	return err
+}
+
+func (s *State) setMachineLocked(m *repository.Machine) {
+	s.machine, s.loadErr = m, nil
+	s.lastErase.Store(m.LastErase())
+	s.copySealLocked()
+}
+
+func (s *State) copySealLocked() {
+	if at, sealed := s.machine.Sealed(); sealed {
+		s.seal.Store(new(at))
+	} else if s.seal.Load() != nil {
+		s.seal.Store(nil)
+	}
+}
+
+// Sealed returns the position of the entry that has ended the partition. ok is false if this replica does not have
+// the seal, which is also the case after its records were deleted. Sealed takes no lock.
+func (s *State) Sealed() (at storage.LogPosition, ok bool) {
+	if x := s.seal.Load(); x != nil {
+		return *x, true
+	}
+	return at, false
+}
+
+// reportSeal must be called without the lock.
+func (s *State) reportSeal() {
+	if s.seal.Load() != nil && s.cfg.OnSeal != nil {
+		s.cfg.OnSeal()
+	}
+}
+
+// ID is the partition's id.
 func (s *State) ID() repository.PartitionID { return s.id }
 
-// Group is the partition's raft group: its number + 1, because raft group 0 is meta.
+// Group is the partition's raft group: its id + 1, because raft group 0 is meta.
 func (s *State) Group() storage.RaftGroupID { return storage.RaftGroupID(s.id) + 1 }
 
 // KeyRange bounds the partition's keys in the state database.
@@ -92,20 +149,17 @@ func (s *State) Applied() (index uint64, conf []byte, err error) {
 	return s.AppliedIn(s.db)
 }
 
-// retryLoad reads the records again if Open found them damaged. They may have been cleared since,
-// to make room for a new replica.
+// retryLoad reads the records unless they are loaded. Damaged records may have been cleared since
+// the last attempt, to make room for a new replica.
 func (s *State) retryLoad() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.loadErr == nil {
 		return nil
 	}
-	m, err := repository.New(s.id, Reader(s.db), s.cfg.Machine)
-	if err != nil {
+	if err := s.loadLocked(); err != nil {
 		return err
 	}
-	s.machine, s.loadErr = m, nil
-	s.lastErase.Store(m.LastErase())
 	s.cfg.Reloaded()
 	return nil
 }
@@ -121,8 +175,12 @@ func (s *State) AppliedIn(r storage.Reader) (index uint64, conf []byte, err erro
 func (s *State) Apply(e storage.Entry) (any, error) {
 	res := s.newResult()
 	res.Index = e.Index
+	_, wasSealed := s.Sealed()
 	if err := s.apply(&e, &res.Effects); err != nil {
 		return nil, s.WrapError(err)
+	}
+	if !wasSealed {
+		s.reportSeal()
 	}
 	return res, nil
 }
@@ -137,6 +195,7 @@ func (s *State) apply(e *storage.Entry, eff *repository.Effects) error {
 	if err := s.commit(eff); err != nil {
 		return err
 	}
+	s.copySealLocked()
 	if eff.Results.Erased {
 		s.lastErase.Store(s.machine.LastErase())
 		s.lastSpill.Store(nil)
@@ -227,18 +286,19 @@ func (s *State) SpilledView(r storage.Reader, read func(index uint64) ([]byte, e
 	return spilledViewReader{r, s, repository.SpilledView{Partition: s.id, State: Reader(r), Read: read}}
 }
 
-// Installed rebuilds the core after a snapshot has replaced the partition's records.
+// Installed rebuilds the core after the partition's records were replaced or deleted.
 func (s *State) Installed() error {
 	m, err := repository.New(s.id, Reader(s.db), s.cfg.Machine)
 	if err != nil {
 		return s.WrapError(err)
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.machine, s.loadErr = m, nil
-	s.lastErase.Store(m.LastErase())
+	s.setMachineLocked(m)
 	s.lastSpill.Store(nil)
 	s.cfg.Reloaded()
+	s.mu.Unlock()
+	s.results.clear()
+	s.reportSeal()
 	return nil
 }
 

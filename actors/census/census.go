@@ -4,7 +4,9 @@ import (
 	"context"
 	"sync"
 
+	"github.com/waystation/waystation/actors/internal/partitionset"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // Partition is what a Census needs from a partition; *actors.Partition implements it.
@@ -29,8 +31,9 @@ type Census struct {
 	// this field before Watch is first called.
 	OldestLeases func(p repository.PartitionID, limit int) map[repository.GroupID][]string
 
-	partitions []Partition
-	nowMs      func() int64 // log time
+	layout    func() partition.Layout
+	partition func(repository.PartitionID) Partition
+	nowMs     func() int64 // log time
 
 	// turn is held while a page of repositories is read. So all counts together use at most one core,
 	// and a small one does not wait for the end of a large one.
@@ -47,11 +50,9 @@ type Census struct {
 }
 
 // New returns a Census of partitions. nowMs returns the log time in Unix milliseconds.
-func New[P Partition](partitions []P, nowMs func() int64) *Census {
+func New[P Partition](partitions partitionset.Source[P], nowMs func() int64) *Census {
 	c := &Census{nowMs: nowMs, turn: make(chan struct{}, 1), surveys: map[surveyKey]*survey{}, watched: map[repository.PartitionID]*WatchedPartition{}}
-	for _, p := range partitions {
-		c.partitions = append(c.partitions, p)
-	}
+	c.layout, c.partition = partitions.Layout, func(id repository.PartitionID) Partition { return partitions.Partition(id) }
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -106,7 +107,8 @@ func (c *Census) inTurn(ctx context.Context, read func() error) error {
 }
 
 func (c *Census) led() (list []Partition) {
-	for _, p := range c.partitions {
+	for id := range c.layout().Live() {
+		p := c.partition(id)
 		if _, leads := p.Leading(); leads {
 			list = append(list, p)
 		}

@@ -23,7 +23,7 @@ const (
 // seconds. Its size is fixed. If more repositories are active than it holds, a new one replaces one
 // with few packets, so the busiest stay. The zero value is ready, and safe for concurrent use.
 type Recent struct {
-	// Partitions is the cluster's number of partitions. It must be set before the first call.
+	// Partitions is n if the partition has one n-th of the repositories. It must be set before the first call.
 	Partitions int
 
 	mu       sync.Mutex
@@ -88,6 +88,13 @@ func (r *Recent) AddAll(now time.Duration, list []Accepted) {
 		inNamespace += x.Packets
 	}
 	r.accepted[ns] += uint64(inNamespace)
+}
+
+// Release frees the memory of a partition that gets no more packets. TakeAccepted still returns the last ones.
+func (r *Recent) Release() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sets = nil
 }
 
 // TakeAccepted counts exactly how many packets each namespace has accepted since the previous call. It adds the counts to `sum`.

@@ -30,7 +30,7 @@ func (c *Census) SearchRepos(ctx context.Context, q *peerv1.SearchReposRequest) 
 	for _, p := range c.led() {
 		s := repoSearch{
 			q: q, part: caseless.NewFinder(q.GetContains()), reached: repository.Filter{Repos: q.GetPatterns()}, nowMs: c.nowMs(),
-			after: q.GetAfter(), last: all.GetThrough(), budget: reposPerSearchStep / len(c.partitions),
+			after: q.GetAfter(), last: all.GetThrough(), budget: reposPerSearchStep / c.layout().Divisor(p.ID()),
 			found: &peerv1.SearchReposResponse{Partitions: []uint32{uint32(p.ID())}},
 		}
 		for !s.done {

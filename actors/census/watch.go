@@ -54,7 +54,7 @@ func (c *Census) Watch(ctx context.Context) (list []*WatchedPartition) {
 	cadence.Receive(ctx, c.startWatch())
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.partitions {
+	for _, p := range c.led() {
 		if term, leads := p.Leading(); leads && c.watched[p.ID()] != nil && c.watched[p.ID()].term == term {
 			list = append(list, c.watched[p.ID()])
 		}
@@ -84,16 +84,19 @@ func (c *Census) startWatch() <-chan struct{} {
 }
 
 func (c *Census) watchAll() {
-	led := len(c.led())
-	for _, p := range c.partitions {
+	led, watched := c.led(), map[repository.PartitionID]*WatchedPartition{}
+	for _, p := range led {
 		c.mu.Lock()
 		w := c.watched[p.ID()]
 		c.mu.Unlock()
-		w = c.watchPartition(p, w, max(led, 1))
+		w = c.watchPartition(p, w, len(led))
 		c.mu.Lock()
-		c.watched[p.ID()] = w
+		c.watched[p.ID()], watched[p.ID()] = w, w
 		c.mu.Unlock()
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.watched = watched // without the partitions that this node no longer leads
 }
 
 // watchPartition reads p, or returns the previous result if it is recent enough. It returns nil if this node does not lead p or cannot read p.

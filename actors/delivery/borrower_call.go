@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/parallel"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -54,7 +55,7 @@ func (c *homeCall) send(q *lease.ShareRequest) time.Duration {
 	}
 	c.stop()
 	request := encodeRequest(q)
-	request.Group, request.Partition = uint32(c.b.group), uint32(pl.index)
+	request.Group, request.Partition = uint32(c.b.group), uint32(pl.id)
 	request.Term, request.Number = pl.nextRequest()
 	ctx, cancel := context.WithTimeout(c.b.ctx, callTimeout)
 	results := make(chan homeResult, 1)
@@ -109,7 +110,7 @@ func (c *homeCall) stop() {
 func (d *Service) callHome(ctx context.Context, q *peerv1.BorrowRequest) (x lease.ShareAnswer, err error) {
 	out, local := &peerv1.BorrowResponse{}, true
 	if d.cfg.CallLeader != nil {
-		local, err = d.cfg.CallLeader(ctx, d.homeOf(poolOf(q)).partition.ID(), peerv1.Peer_Borrow_FullMethodName, q, out)
+		local, err = d.cfg.CallLeader(ctx, poolOf(q).HomeIn(d.layout()), peerv1.Peer_Borrow_FullMethodName, q, out)
 	}
 	if local {
 		out, err = d.Borrow(ctx, q)
@@ -125,10 +126,6 @@ func (d *Service) callHome(ctx context.Context, q *peerv1.BorrowRequest) (x leas
 		return x, fmt.Errorf("read the home's answer: %w", err)
 	}
 	return x, nil
-}
-
-func (d *Service) homeOf(p repository.Pool) *partitionLeader {
-	return d.leaders[p.Home(len(d.leaders))]
 }
 
 func poolOf(q *peerv1.BorrowRequest) repository.Pool {
@@ -218,18 +215,15 @@ func (b *borrower) noteSpread(h repository.Hold) {
 // or expires. A new leader sends the hold again, because the previous leader may not have finished.
 func (b *borrower) spreadHold(h repository.Hold) {
 	d := b.pl.service
-	rest := slices.Delete(slices.Clone(d.leaders), b.pl.index, b.pl.index+1)
+	rest := slices.DeleteFunc(slices.Collect(d.layout().Live()), func(id repository.PartitionID) bool { return id == b.pl.id })
 	for current := true; current && d.cfg.NowMs() < h.UntilMs; {
-		var calls sync.WaitGroup
-		for i, pl := range rest {
-			calls.Go(func() {
-				if d.notify(b.ctx, pl, b.group, h) == nil {
-					rest[i] = nil
-				}
-			})
+		errs, asked := parallel.Each(rest, func(id repository.PartitionID) error { return d.notify(b.ctx, id, b.group, h) }), rest
+		rest = nil
+		for i, id := range asked {
+			if errs[i] != nil {
+				rest = append(rest, d.layout().Heirs(id)...)
+			}
 		}
-		calls.Wait()
-		rest = slices.DeleteFunc(rest, func(pl *partitionLeader) bool { return pl == nil })
 		if len(rest) == 0 || !cadence.Sleep(b.ctx, refuse.RetrySoon) {
 			return
 		}
@@ -239,14 +233,14 @@ func (b *borrower) spreadHold(h repository.Hold) {
 	}
 }
 
-// notify calls NotifyBorrower on the leader of pl's partition.
-func (d *Service) notify(ctx context.Context, pl *partitionLeader, group repository.GroupID, h repository.Hold) (err error) {
+// notify calls NotifyBorrower on the leader of a partition.
+func (d *Service) notify(ctx context.Context, p repository.PartitionID, group repository.GroupID, h repository.Hold) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	loan, local := repository.Loan{Hold: h}, true
-	q := &peerv1.NotifyBorrowerRequest{Group: uint32(group), Partition: uint32(pl.index), Loan: loan.Append(nil)}
+	q := &peerv1.NotifyBorrowerRequest{Group: uint32(group), Partition: uint32(p), Loan: loan.Append(nil)}
 	if d.cfg.CallLeader != nil {
-		local, err = d.cfg.CallLeader(ctx, pl.partition.ID(), peerv1.Peer_NotifyBorrower_FullMethodName, q, &peerv1.NotifyBorrowerResponse{})
+		local, err = d.cfg.CallLeader(ctx, p, peerv1.Peer_NotifyBorrower_FullMethodName, q, &peerv1.NotifyBorrowerResponse{})
 	}
 	if local {
 		_, err = d.NotifyBorrower(ctx, q)
@@ -257,10 +251,13 @@ func (d *Service) notify(ctx context.Context, pl *partitionLeader, group reposit
 // NotifyBorrower implements peerv1.PeerServer.
 func (d *Service) NotifyBorrower(ctx context.Context, q *peerv1.NotifyBorrowerRequest) (*peerv1.NotifyBorrowerResponse, error) {
 	var sent repository.Loan
-	if err := sent.Decode(q.GetLoan()); err != nil || int(q.GetPartition()) >= len(d.leaders) {
+	if err := sent.Decode(q.GetLoan()); err != nil {
 		return nil, refusedLoan
 	}
-	b := d.leaders[q.GetPartition()].borrowerFor(repository.GroupID(q.GetGroup()))
+	if !d.isLive(q.GetPartition()) {
+		return nil, refuse.NotLeader
+	}
+	b := d.leaders.Get(repository.PartitionID(q.GetPartition())).borrowerFor(repository.GroupID(q.GetGroup()))
 	if b == nil {
 		return nil, refuse.NotLeader
 	}
@@ -282,4 +279,4 @@ func (d *Service) NotifyBorrower(ctx context.Context, q *peerv1.NotifyBorrowerRe
 	return &peerv1.NotifyBorrowerResponse{}, err
 }
 
-var refusedLoan = refuse.Invalid("loan", "is malformed, or names a partition that does not exist")
+var refusedLoan = refuse.Invalid("loan", "is malformed")

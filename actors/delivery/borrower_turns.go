@@ -64,9 +64,10 @@ func (g *consumerGroup) connectedKinds() (stable, variant bool) {
 
 // reviewTurns wakes the borrowers after a worker has left. They may have reserved capacity for a lane that only this worker could take.
 func (g *consumerGroup) reviewTurns() {
-	for i := 0; i < len(g.windows) && g.variants.route.Load() != nil; i++ {
-		if w := g.windows[i].Load(); w != nil {
-			w.borrower.Load().wake()
-		}
+	if g.variants.route.Load() == nil {
+		return
+	}
+	for _, w := range g.windows.All() {
+		w.borrower.Load().wake()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/waystation/waystation/actors/internal/partitionset"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/actors/timing"
@@ -20,7 +21,7 @@ type consumerGroup struct {
 	service          *Service
 	id               repository.GroupID
 	cfg              atomic.Pointer[repository.GroupConfig]
-	windows          []atomic.Pointer[readyWindow]       // by partition; nil: not led, or not opened
+	windows          partitionset.Table[readyWindow]     // nil: not led, or not opened
 	readyLanes       atomic.Int64                        // lanes in all windows
 	readyByPriority  [repository.Priorities]atomic.Int64 // readyLanes by priority
 	turns            priorityTurns
@@ -53,7 +54,7 @@ type consumerGroup struct {
 
 func newConsumerGroup(d *Service, cfg repository.GroupConfig) *consumerGroup {
 	g := &consumerGroup{
-		service: d, id: cfg.ID, windows: make([]atomic.Pointer[readyWindow], len(d.leaders)), sessions: map[string]*session{},
+		service: d, id: cfg.ID, sessions: map[string]*session{},
 	}
 	g.limiter.g = g
 	g.gate = tenantGate{g: g, wakeup: make(chan struct{}, 1), claims: map[string][]*tenantClaim{}}
@@ -113,8 +114,8 @@ func AnonymousName() string {
 // ensureWindows opens the group's window in every partition that this node leads.
 func (g *consumerGroup) ensureWindows() {
 	g.usedMs.Store(g.service.mono().Milliseconds())
-	for i, pl := range g.service.leaders {
-		if g.windows[i].Load() == nil {
+	for _, pl := range g.service.liveLeaders() {
+		if g.windows.Load(pl.id) == nil {
 			pl.ensureWindow(g)
 		}
 	}
@@ -123,8 +124,8 @@ func (g *consumerGroup) ensureWindows() {
 // windowsLoaded reports whether this node knows the group's ready lanes in all partitions that it leads. It returns false while a partition
 // is still loading its lanes into memory, or waits to learn whether the group's limits allow a grant.
 func (g *consumerGroup) windowsLoaded() bool {
-	for i, pl := range g.service.leaders {
-		w := g.windows[i].Load()
+	for _, pl := range g.service.liveLeaders() {
+		w := g.windows.Load(pl.id)
 		if w == nil && pl.isLeading() || w != nil && (!w.loaded.Load() || w.undecided.Load()) {
 			return false
 		}

@@ -18,7 +18,7 @@ func (d *Service) CountDemands(queries []*peerv1.DemandQuery) *peerv1.CountDeman
 	for range queries {
 		out.Groups = append(out.Groups, &peerv1.GroupDemand{})
 	}
-	for _, pl := range d.leaders {
+	for _, pl := range d.liveLeaders() {
 		leased, serving := pl.countLeases()
 		if !serving {
 			continue

@@ -116,6 +116,7 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
 	if g.pickPromoted(cb) {
 		return
 	}
+	leaders := g.service.liveLeaders()
 	cb.priorityShares = g.splitByPriority(want, cb.priorityShares[:0])
 	for _, x := range cb.priorityShares {
 		if g.cfg.Load().FairBy != "" {
@@ -123,9 +124,9 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
 			continue
 		}
 		cb.counts = cb.counts[:0]
-		for i := range g.windows {
+		for _, pl := range leaders {
 			n := 0
-			if w := g.windows[i].Load(); w != nil {
+			if w := g.windows.Load(pl.id); w != nil {
 				n = int(w.ready[x.Priority].Load())
 			}
 			cb.counts = append(cb.counts, n)
@@ -133,7 +134,7 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
 		first := int(g.nextPartition[x.Priority].Add(1))
 		cb.partitionShares = lease.PlanShares(cb.counts, x.Lanes, first, cb.partitionShares[:0])
 		for _, sh := range cb.partitionShares {
-			g.service.leaders[sh.Partition].takeLanes(g, x.Priority, sh.Lanes, cb)
+			leaders[sh.Partition].takeLanes(g, x.Priority, sh.Lanes, cb)
 		}
 	}
 }

@@ -20,6 +20,7 @@
 //	*_limiter.go      pacing of groups and workers
 //	borrower*.go      a partition's share of a group's limits, and holds
 //	lender.go         dividing those limits among the partitions
+//	lender_heirs.go   the loans of partitions that were split
 //	variant*.go       routing repositories to a group's variant
 //
 // # When the leader changes

@@ -54,7 +54,7 @@ func (c *workCounters) take(seconds float32) *peerv1.SampledWork {
 type FlowSampler struct {
 	d          *Service
 	sampledAt  time.Time
-	partitions []sampledPartition // indexed like d.leaders
+	partitions map[repository.PartitionID]*sampledPartition
 }
 
 // sampledPartition is the state of a partition at the end of the last sample.
@@ -83,7 +83,7 @@ func (s *flowSample) of(id repository.GroupID) *peerv1.SampledFlow {
 
 // NewFlowSampler returns the sampler of d.
 func NewFlowSampler(d *Service) *FlowSampler {
-	return &FlowSampler{d: d, sampledAt: time.Now(), partitions: make([]sampledPartition, len(d.leaders))}
+	return &FlowSampler{d: d, sampledAt: time.Now(), partitions: map[repository.PartitionID]*sampledPartition{}}
 }
 
 // Sample returns each group's rates since the previous call. It covers only the partitions that this node has led ever since then.
@@ -91,8 +91,12 @@ func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 	now, out := time.Now(), &peerv1.SampleFlowsResponse{}
 	s := &flowSample{float32(max(now.Sub(f.sampledAt), time.Millisecond).Seconds()), map[repository.GroupID]*peerv1.SampledFlow{}}
 	f.sampledAt = now
-	for i, pl := range f.d.leaders {
-		if f.partitions[i].sample(pl, s) {
+	maps.DeleteFunc(f.partitions, func(id repository.PartitionID, _ *sampledPartition) bool { return f.d.layout().IsRetired(id) })
+	for _, pl := range f.d.liveLeaders() {
+		if f.partitions[pl.id] == nil {
+			f.partitions[pl.id] = &sampledPartition{}
+		}
+		if f.partitions[pl.id].sample(pl, s) {
 			out.Partitions = append(out.Partitions, uint32(pl.partition.ID()))
 		}
 	}
@@ -110,7 +114,7 @@ func (f *FlowSampler) Sample() *peerv1.SampleFlowsResponse {
 
 // sampleLimits adds the use of the group's rate limit and budget with the shortest period.
 func (f *FlowSampler) sampleLimits(id repository.GroupID, own repository.LimitSet, s *flowSample) {
-	for _, pl := range f.d.leaders {
+	for _, pl := range f.d.liveLeaders() {
 		_, a := pl.limitStatus(id)
 		if packets, cost := a.Used[own.Shortest(repository.ResourcePackets)], a.Used[own.Shortest(repository.ResourceCost)]; packets|cost != 0 {
 			s.of(id).RateUsed += packets

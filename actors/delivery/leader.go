@@ -24,7 +24,7 @@ type partitionLeader struct {
 
 	service   *Service
 	partition Partition
-	index     int // in Service.leaders
+	id        repository.PartitionID
 	wakeup    chan struct{}
 	itemLimit maintenance.ItemLimit
 
@@ -66,9 +66,9 @@ type partitionLeader struct {
 	roundNumber uint64 // of the round in progress, or else of the next round
 }
 
-func newPartitionLeader(d *Service, p Partition, at int) *partitionLeader {
+func newPartitionLeader(d *Service, p Partition) *partitionLeader {
 	return &partitionLeader{
-		service: d, partition: p, index: at, wakeup: make(chan struct{}, 1),
+		service: d, partition: p, id: p.ID(), wakeup: make(chan struct{}, 1),
 		leases: map[laneKey]*openLease{}, windows: map[repository.GroupID]*readyWindow{},
 	}
 }
@@ -247,7 +247,7 @@ func (pl *partitionLeader) RefreshWindows() {
 func (pl *partitionLeader) checkWorkers(now time.Duration) {
 	seenMs := (now - pl.service.cfg.MaintainEvery/2).Milliseconds()
 	for _, g := range pl.service.allGroups() {
-		if g.usedMs.Load() > seenMs && g.windows[pl.index].Load() != nil {
+		if g.usedMs.Load() > seenMs && g.windows.Load(pl.id) != nil {
 			continue // another partition has checked the group in this tick
 		}
 		if g.hasWorkers() {

@@ -29,7 +29,7 @@ func (pl *partitionLeader) openWindowLocked(g *consumerGroup) {
 	w.markBusy()
 	w.borrower.Store(pl.borrowers[g.id])
 	pl.windows[g.id] = w
-	g.windows[pl.index].Store(w)
+	g.windows.Store(pl.id, w)
 }
 
 // groupWakeup is a window, and the number of lanes that an entry added to it.
@@ -170,7 +170,7 @@ func (pl *partitionLeader) closeWindowLocked(w *readyWindow) {
 	w.setPromoted(false)
 	w.closed = true
 	delete(pl.windows, w.g.id)
-	w.g.windows[pl.index].Store(nil)
+	w.g.windows.Store(pl.id, nil)
 	w.g.readyLanes.Add(int64(-w.total))
 	for r := range w.ready {
 		w.g.readyByPriority[r].Add(-int64(w.ready[r].Swap(0)))

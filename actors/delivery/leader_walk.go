@@ -13,7 +13,7 @@ import (
 // WalkStarted implements actors.PartitionListener. It starts the walk without waiting for the next
 // check for maintenance, because the group gets no packets until then.
 func (d *Service) WalkStarted(p *actors.Partition) {
-	pl := d.leaders[p.ID()]
+	pl := d.leaders.Get(p.ID())
 	pl.walkStarted.Store(true)
 	pl.wake()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -25,6 +26,10 @@ type lender struct {
 	queue   lease.Lender
 	callers map[callerKey]*caller
 	running bool
+
+	// These fields are for lender_heirs.go.
+	reported     map[callerKey]bool // the partitions whose use the home has recorded in this term
+	retiredLoans []callerKey        // as of the last audit
 }
 
 type callerKey struct {
@@ -50,11 +55,11 @@ const (
 // Borrow implements peerv1.PeerServer.
 func (d *Service) Borrow(ctx context.Context, q *peerv1.BorrowRequest) (*peerv1.BorrowResponse, error) {
 	request, err := decodeRequest(q)
-	if err != nil || int(q.GetPartition()) >= len(d.leaders) {
+	if err != nil {
 		return nil, refusedLoan
 	}
-	l := d.homeOf(request.Pool).lenderFor(request.Pool)
-	if l == nil {
+	l := d.leaders.Get(request.Pool.HomeIn(d.layout())).lenderFor(request.Pool)
+	if l == nil || !d.isLive(q.GetPartition()) {
 		return nil, refuse.NotLeader
 	}
 	answer := make(chan lease.ShareAnswer, 1)
@@ -79,7 +84,7 @@ func (pl *partitionLeader) lenderFor(pool repository.Pool) *lender {
 	defer pl.mu.Unlock()
 	l := pl.lenders[pool]
 	if l == nil && pl.term != 0 {
-		l = &lender{pl: pl, pool: pool, ctx: pl.termCtx, wakeup: make(chan struct{}, 1), callers: map[callerKey]*caller{}}
+		l = &lender{pl: pl, pool: pool, ctx: pl.termCtx, wakeup: make(chan struct{}, 1), callers: map[callerKey]*caller{}, reported: map[callerKey]bool{}}
 		pl.lenders[pool] = l
 	}
 	return l
@@ -108,11 +113,11 @@ func (l *lender) put(p repository.PartitionID, q *lease.ShareRequest, c *caller)
 // run proposes loans and answers requests, until no partition sends requests any more.
 func (l *lender) run() {
 	var proposed []repository.Lend
-	auditedAt := l.pl.service.mono() - auditEvery
+	var audited partition.Layout
+	var auditAt time.Duration
 	for l.ctx.Err() == nil {
-		if now := l.pl.service.mono(); now-auditedAt >= auditEvery {
-			auditedAt, proposed = now, nil
-			l.audit()
+		if now, layout := l.pl.service.mono(), l.pl.service.layout(); now >= auditAt || layout != audited {
+			auditAt, audited, proposed = now+l.audit(layout), layout, nil
 		}
 		lends, wait, err := l.plan()
 		if err == nil && len(lends) > 0 && !slices.Equal(lends, proposed) { // commands that had no effect are repeated only after the next audit
@@ -182,6 +187,9 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 		var replies []lease.Reply
 		lends, replies = l.queue.Plan(homes...)
 		l.reply(replies, now)
+		if len(l.retiredLoans) > 0 {
+			lends, wait = append(lends, l.clearRetiredLoans(stored, l.pl.service.layout())...), min(wait, auditHeirsEvery)
+		}
 		return nil
 	})
 	return lends, wait, err
@@ -191,6 +199,7 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 func (l *lender) reply(replies []lease.Reply, now time.Duration) {
 	for i := range replies {
 		x := &replies[i]
+		l.reported[callerKey{x.Group, x.Partition}] = true // a request gets a reply only once its debt is applied
 		if c := l.callers[callerKey{x.Group, x.Partition}]; c.answer != nil && (x.Due || now-c.at >= pollWait-auditEvery) {
 			c.answer <- x.ShareAnswer
 			if c.answer = nil; c.last {
@@ -201,37 +210,48 @@ func (l *lender) reply(replies []lease.Reply, now time.Duration) {
 }
 
 // audit notifies the partitions that have borrowed a part of the limits but have stopped calling. This can happen if a partition's leader
-// was replaced before it learned of a loan, or before it could report that it had returned a loan.
-func (l *lender) audit() {
-	d := l.pl.service
+// was replaced before it learned of a loan, or before it could report that it had returned a loan. It returns the time until the next audit.
+func (l *lender) audit(layout partition.Layout) (next time.Duration) {
+	d, next := l.pl.service, auditEvery
 	var silent []callerKey
 	_ = l.pl.partition.View(func(m *repository.View) error { // ignore the error, because lender.plan gets it too
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		homes, err := l.homes(m)
+		l.retiredLoans = nil
 		for i := range homes {
-			for _, pl := range d.leaders {
-				key := callerKey{homes[i].Group, pl.partition.ID()}
-				loan, _ := homes[i].Account(key.partition)
-				if c := l.callers[key]; (c == nil || c.last && c.answer == nil) && loan.Share() != (repository.Amount{}) {
+			for id := range layout.Live() {
+				loan, _ := homes[i].Account(id)
+				if key := (callerKey{homes[i].Group, id}); l.isSilent(key) && loan.Share() != (repository.Amount{}) {
 					silent = append(silent, key)
 				}
 			}
+			silent = append(silent, l.findRetiredLoans(&homes[i], layout)...)
+		}
+		if len(l.retiredLoans) > 0 {
+			next = auditHeirsEvery
 		}
 		return err
 	})
 	for _, key := range silent {
-		d.spawn(func() { _ = d.notify(l.ctx, d.leaders[key.partition], key.group, repository.Hold{}) }) // after an error, the next audit retries
+		d.spawn(func() { _ = d.notify(l.ctx, key.partition, key.group, repository.Hold{}) }) // after an error, the next audit retries
 	}
+	return next
 }
 
-// rest forgets the partitions that have stopped calling. If none is left, it returns true, and the goroutine must end.
+// isSilent reports whether no further call is expected from a partition. The caller holds l.mu.
+func (l *lender) isSilent(key callerKey) bool {
+	c := l.callers[key]
+	return c == nil || c.last && c.answer == nil
+}
+
+// rest forgets the partitions that have stopped calling or are retired. If none is left, it returns true, and the goroutine must end.
 func (l *lender) rest() bool {
-	now := l.pl.service.mono()
+	now, layout := l.pl.service.mono(), l.pl.service.layout()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, c := range l.callers {
-		if now-c.at >= callerExpiry {
+		if now-c.at >= callerExpiry || layout.IsRetired(key.partition) {
 			delete(l.callers, key)
 			l.queue.Remove(key.group, key.partition)
 		}

@@ -11,7 +11,7 @@ import (
 // LimitedBy returns the name of the limit that delays a group's ready packets in a partition, or "". This node
 // must lead the partition. heldUntilMs is the end of the group hold, or 0 if there is no hold.
 func (d *Service) LimitedBy(p repository.PartitionID, id repository.GroupID) (limit string, heldUntilMs int64) {
-	x, _ := d.leaders[p].limitStatus(id)
+	x, _ := d.leaders.Get(p).limitStatus(id)
 	if !x.Waits {
 		return "", 0
 	}
@@ -105,7 +105,7 @@ func (c *limitCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 		var waits [repository.Resources]float64
 		var used repository.Amount
-		for _, pl := range c.d.leaders {
+		for _, pl := range c.d.liveLeaders() {
 			x, a := pl.limitStatus(g.id)
 			if x.Waits {
 				waits[x.Resource] = 1

@@ -7,18 +7,18 @@ import (
 
 // LeaderStarted implements actors.PartitionListener. It starts loading the partition's leases.
 func (d *Service) LeaderStarted(p *actors.Partition, term uint64) {
-	d.leaders[p.ID()].beginTerm(term)
+	d.leaders.Get(p.ID()).beginTerm(term)
 }
 
 // LanesReady implements actors.PartitionListener. It keeps only the repository names of events.
 func (d *Service) LanesReady(p *actors.Partition, events []repository.LaneEvent) {
-	d.leaders[p.ID()].addLanes(events)
+	d.leaders.Get(p.ID()).addLanes(events)
 }
 
 // OfferEarlyGrants implements actors.PartitionListener. If workers are waiting, it grants the packets of idle
 // lanes in the entry that publishes them, which saves one round trip.
 func (d *Service) OfferEarlyGrants(p *actors.Partition, term uint64, arrivals []actors.Arrival, grant actors.GrantFunc) {
-	pl := d.leaders[p.ID()]
+	pl := d.leaders.Get(p.ID())
 	windows := pl.earlyWindows(term, arrivals)
 	if len(windows) == 0 {
 		return
@@ -39,5 +39,10 @@ func (d *Service) OfferEarlyGrants(p *actors.Partition, term uint64, arrivals []
 
 // LeaderStopped implements actors.PartitionListener. It suspends the partition's leases.
 func (d *Service) LeaderStopped(p *actors.Partition, term uint64) {
-	d.leaders[p.ID()].endTerm(term)
+	d.leaders.Get(p.ID()).endTerm(term)
+}
+
+// Retired implements actors.PartitionListener. It drops the partition's suspended leases.
+func (d *Service) Retired(p *actors.Partition) {
+	d.spawn(d.leaders.Get(p.ID()).retire)
 }

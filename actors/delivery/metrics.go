@@ -137,7 +137,7 @@ func (c *demandCollector) Collect(ch chan<- prometheus.Metric) {
 // that a paused group never looks like one without work.
 func (d *Service) countDemand(each demandSource) (sum, later map[string]int, earliest map[string]int64, paused map[string]float64) {
 	sum, later, earliest, paused = map[string]int{}, map[string]int{}, map[string]int64{}, map[string]float64{}
-	for _, pl := range d.leaders {
+	for _, pl := range d.liveLeaders() {
 		leased, serving := pl.countLeases()
 		if !serving {
 			continue

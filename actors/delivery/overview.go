@@ -11,7 +11,7 @@ import (
 
 // OldestLeases returns, for each group, the repositories that have the oldest leases. The limit applies per group. This node must lead the partition.
 func (d *Service) OldestLeases(p repository.PartitionID, limit int) map[repository.GroupID][]string {
-	pl, oldest := d.leaders[p], map[repository.GroupID][]*openLease{}
+	pl, oldest := d.leaders.Get(p), map[repository.GroupID][]*openLease{}
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	for key, l := range pl.leases {

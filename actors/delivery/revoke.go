@@ -20,7 +20,7 @@ type revokedLease struct {
 
 // LeasesRevoked implements actors.PartitionListener. It ends the leases and notifies their workers.
 func (d *Service) LeasesRevoked(p *actors.Partition, list []repository.Revocation) {
-	d.leaders[p.ID()].revoke(list)
+	d.leaders.Get(p.ID()).revoke(list)
 }
 
 // revoke posts each revocation to its session. The inbox keeps the order of the log, so the session

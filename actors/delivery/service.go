@@ -11,12 +11,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waystation/waystation/actors"
-	"github.com/waystation/waystation/actors/internal/nocopy"
+	"github.com/waystation/waystation/actors/internal/partitionset"
 	"github.com/waystation/waystation/actors/internal/resultcodec"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/actors/timing"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -54,7 +55,8 @@ type Partition interface {
 // Its state is only a cache: a new leader rebuilds it from the applied state.
 type Service struct {
 	cfg         Config
-	leaders     []*partitionLeader
+	leaders     partitionset.Set[partitionLeader]
+	layout      func() partition.Layout
 	hash        func(repo []byte) repository.PartitionID
 	groupSource GroupSource
 	log         *slog.Logger
@@ -80,9 +82,9 @@ type Service struct {
 	goroutines sync.WaitGroup
 }
 
-// New returns a Service for partitions, which are ordered by id. hash maps a repository to its
-// partition. The Service must become the partitions' listener before they are led.
-func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) repository.PartitionID, groups GroupSource, logger *slog.Logger, reg prometheus.Registerer) (*Service, error) {
+// New returns a Service for a node's partitions. It follows their splits.
+// The Service must become the partitions' listener before they are led.
+func New[P Partition](cfg Config, partitions partitionset.Source[P], groups GroupSource, logger *slog.Logger, reg prometheus.Registerer) (*Service, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("validate delivery settings: %w", err)
 	}
@@ -94,7 +96,7 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 		cfg.Mono = func() time.Duration { return time.Since(start) }
 	}
 	d := &Service{
-		cfg: cfg, hash: hash, groupSource: groups, log: logger,
+		cfg: cfg, layout: partitions.Layout, hash: partitions.PartitionOf, groupSource: groups, log: logger,
 		groupsByID: map[repository.GroupID]*consumerGroup{},
 	}
 	d.backlog.turn = make(chan struct{}, cfg.BacklogTurns)
@@ -104,8 +106,8 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 	if d.compressor, err = resultcodec.NewCompressor(); err != nil {
 		return nil, err
 	}
-	for i, p := range partitions {
-		d.leaders = append(d.leaders, newPartitionLeader(d, p, i))
+	d.leaders.Create = func(id repository.PartitionID) *partitionLeader {
+		return newPartitionLeader(d, partitions.Partition(id))
 	}
 	if err := d.registerMetrics(reg); err != nil {
 		return nil, err
@@ -157,14 +159,10 @@ func (d *Service) spawnLocked(f func()) bool {
 // mono reads the monotonic clock, the only clock by which leases expire.
 func (d *Service) mono() time.Duration { return d.cfg.Mono() }
 
-func (d *Service) leaderOf(repo string) *partitionLeader {
-	return d.leaders[int(d.hash(nocopy.Bytes(repo)))%len(d.leaders)]
-}
-
 // ledFraction is this node's share of a cluster-wide limit: the fraction of the partitions that it
 // leads. It is never 0, so that a throttled session always gets a finite wait.
 func (d *Service) ledFraction() float64 {
-	return float64(max(d.ledPartitions.Load(), 1)) / float64(len(d.leaders))
+	return float64(max(d.ledPartitions.Load(), 1)) / float64(d.layout().Count())
 }
 
 func (d *Service) newBatch() *commandBatch {

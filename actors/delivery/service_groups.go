@@ -121,7 +121,7 @@ func (d *Service) UpdateGroup(cfg repository.GroupConfig) {
 	if g := d.knownGroup(cfg.ID); g != nil {
 		g.variants.refresh()
 	}
-	for _, pl := range d.leaders {
+	for _, pl := range d.liveLeaders() {
 		if pl.isLeading() {
 			pl.reviewLimits([]repository.GroupConfig{cfg})
 		}
@@ -183,7 +183,7 @@ func (d *Service) ForgetGroup(id repository.GroupID, recreated bool) {
 	if g == nil {
 		return
 	}
-	for _, pl := range d.leaders {
+	for _, pl := range d.liveLeaders() {
 		pl.mu.Lock()
 		if w := pl.windows[id]; w != nil {
 			pl.closeWindowLocked(w)

@@ -183,7 +183,7 @@ func (t *tenantGate) beginRound() (due []*tenantClaim, wait time.Duration, more 
 		if !ok {
 			break
 		}
-		if c := check.Value; c.unparked || t.g.windows[c.leader.index].Load() != c.w {
+		if c := check.Value; c.unparked || t.g.windows.Load(c.leader.id) != c.w {
 			t.remove(c)
 		} else {
 			due = append(due, c)
@@ -342,7 +342,7 @@ func (pl *partitionLeader) unparkTenant(w *readyWindow, tenant string) {
 func (t *tenantGate) status(tenant string, pl *partitionLeader) (x diagnosis.Limit) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := t.waitingClaim(tenant, t.g.windows[pl.index].Load())
+	c := t.waitingClaim(tenant, t.g.windows.Load(pl.id))
 	if c == nil || c.unparked {
 		return x
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -41,9 +42,10 @@ func newTenantSurvey(g *consumerGroup) *tenantSurvey {
 // ask returns a report for each tenant, without the claims that are being judged. complete is false if a partition is missing.
 func (s *tenantSurvey) ask(tenants []string, judged map[*tenantClaim]bool) (reports []tenantReport, complete bool) {
 	d := s.g.service
-	reports, open := make([]tenantReport, len(tenants)), make([]uint32, len(d.leaders))
-	for p := range open {
-		open[p] = uint32(p)
+	layout := d.layout() // one layout for the whole round, so that each range of hashes counts exactly once
+	reports, open := make([]tenantReport, len(tenants)), make([]uint32, 0, layout.Count())
+	for id := range layout.Live() {
+		open = append(open, uint32(id))
 	}
 	add := func(x *peerv1.TenantUseResponse) {
 		open = slices.DeleteFunc(open, func(p uint32) bool { return slices.Contains(x.GetPartitions(), p) })
@@ -73,9 +75,22 @@ func (s *tenantSurvey) ask(tenants []string, judged map[*tenantClaim]bool) (repo
 		}
 	}
 	if complete = s.hasGivenUpOn(open); complete && len(open) > 0 {
-		add(d.reportTenants(s.g.id, slices.Clone(open), tenants, judged))
+		add(d.reportTenants(s.g.id, d.localReplicas(layout, open), tenants, judged))
 	}
 	return reports, complete
+}
+
+// localReplicas returns the replicas on this node that stand in for partitions without a leader. Until the children of
+// a split are complete here, the parent stands in for the lower child, which inherits the tenants' charges.
+func (d *Service) localReplicas(layout partition.Layout, missing []uint32) (list []uint32) {
+	for _, p := range missing {
+		id := repository.PartitionID(p)
+		if parent, ok := layout.Parent(id); ok && layout.Children(parent)[0] == id && repository.Read(d.leaders.Get(id).partition, (*repository.View).Applied) == 0 {
+			id = parent
+		}
+		list = append(list, uint32(id))
+	}
+	return list
 }
 
 // call asks the leader of partition p about those of the listed partitions that it leads. It returns nil if there is no answer.
@@ -88,7 +103,7 @@ func (s *tenantSurvey) call(ctx context.Context, p uint32, partitions []uint32, 
 	for _, tenant := range tenants {
 		q.Tenants = append(q.Tenants, []byte(tenant))
 	}
-	if _, err := d.cfg.CallLeader(ctx, d.leaders[p].partition.ID(), peerv1.Peer_TenantUse_FullMethodName, q, out); err != nil {
+	if _, err := d.cfg.CallLeader(ctx, repository.PartitionID(p), peerv1.Peer_TenantUse_FullMethodName, q, out); err != nil {
 		return nil
 	}
 	return out
@@ -129,7 +144,7 @@ func (d *Service) TenantUse(_ context.Context, q *peerv1.TenantUseRequest) (*pee
 
 // serving returns those of the partitions that this node leads. It has then applied all grants of their earlier leaders.
 func (d *Service) serving(partitions []uint32) []uint32 {
-	return slices.DeleteFunc(slices.Clone(partitions), func(p uint32) bool { return int(p) >= len(d.leaders) || !d.leaders[p].isServing() })
+	return slices.DeleteFunc(slices.Clone(partitions), func(p uint32) bool { return !d.isLive(p) || !d.leaders.Get(repository.PartitionID(p)).isServing() })
 }
 
 // reportTenants reads the claims and the tallies of this node's replicas. It reads the claims first, because a claim
@@ -143,7 +158,7 @@ func (d *Service) reportTenants(id repository.GroupID, partitions []uint32, tena
 		}
 		var sum repository.Use
 		for _, p := range partitions {
-			_ = d.leaders[p].partition.View(func(m *repository.View) error {
+			_ = d.leaders.Get(repository.PartitionID(p)).partition.View(func(m *repository.View) error {
 				use, err := m.TenantUse(id, tenant, d.cfg.NowMs())
 				sum.Add(&use)
 				return err
@@ -161,7 +176,7 @@ func (t *tenantGate) claimsOf(tenant string, partitions []uint32, except map[*te
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.claims[tenant] {
-		if except[c] || c.unparked || c.op != nil && !c.announced || !slices.Contains(partitions, uint32(c.leader.index)) {
+		if except[c] || c.unparked || c.op != nil && !c.announced || !slices.Contains(partitions, uint32(c.leader.id)) {
 			continue
 		}
 		x := c.at(now)

@@ -60,14 +60,14 @@ func (op *grantOp) chargeTenant() {
 func (g *consumerGroup) pickInTurn(cb *commandBatch, priority repository.Priority, n int) {
 	from := len(cb.picked)
 	for range n {
-		p, _ := g.earliestTurn(priority)
-		if p < 0 {
+		pl, _ := g.earliestTurn(priority)
+		if pl == nil {
 			break
 		}
-		g.service.leaders[p].takeLanes(g, priority, 1, cb)
+		pl.takeLanes(g, priority, 1, cb)
 	}
 	// The grants of one partition are prepared together. Only the last few picks can lack credit, so their order hardly matters.
-	slices.SortStableFunc(cb.picked[from:], func(a, b pickedLane) int { return cmp.Compare(a.leader.index, b.leader.index) })
+	slices.SortStableFunc(cb.picked[from:], func(a, b pickedLane) int { return cmp.Compare(a.leader.id, b.leader.id) })
 }
 
 // pickPromoted moves a promoted lane into cb.picked, and reports whether there was one.
@@ -75,28 +75,28 @@ func (g *consumerGroup) pickPromoted(cb *commandBatch) bool {
 	if g.promotedWindows.Load() == 0 {
 		return false
 	}
-	if p, turn := g.earliestTurn(repository.PriorityHigh); turn < 0 {
-		g.service.leaders[p].takeLanes(g, repository.PriorityHigh, 1, cb)
+	if pl, turn := g.earliestTurn(repository.PriorityHigh); turn < 0 {
+		pl.takeLanes(g, repository.PriorityHigh, 1, cb)
 	}
 	return len(cb.picked) > 0
 }
 
-// earliestTurn returns the partition whose first lane of a priority has the lowest turn, or -1 if no lane is ready.
+// earliestTurn returns the partition whose first lane of a priority has the lowest turn, or nil if no lane is ready.
 // Among equal turns, as those of new tenants are, the lane that has waited longest goes first.
-func (g *consumerGroup) earliestTurn(priority repository.Priority) (partition int, turn float64) {
-	partition, turn = -1, math.Inf(1)
+func (g *consumerGroup) earliestTurn(priority repository.Priority) (earliest *partitionLeader, turn float64) {
+	turn = math.Inf(1)
 	var sinceMs int64
-	for p := range g.windows {
-		w := g.windows[p].Load()
+	for _, pl := range g.service.liveLeaders() {
+		w := g.windows.Load(pl.id)
 		if w == nil || w.ready[priority].Load() == 0 {
 			continue
 		}
 		first := &w.first[priority]
 		if x, ms := math.Float64frombits(first.turn.Load()), first.sinceMs.Load(); x < turn || x == turn && ms < sinceMs {
-			partition, turn, sinceMs = p, x, ms
+			earliest, turn, sinceMs = pl, x, ms
 		}
 	}
-	return partition, turn
+	return earliest, turn
 }
 
 // firstLane describes a window's first lane of a priority. Sessions read it without a lock.

@@ -138,7 +138,7 @@ func (v *variantRouter) refresh() {
 	}
 	v.route.Store(next)
 	v.mu.Unlock()
-	for _, pl := range v.g.service.leaders {
+	for _, pl := range v.g.service.liveLeaders() {
 		pl.rerouteLanes(v.g)
 	}
 	v.g.wake(wakeAll)
@@ -192,12 +192,12 @@ func (v *variantRouter) disconnect(name string, away time.Duration) {
 
 // pickLanes moves at most the requested number of the variant's lanes into cb.picked. Successive calls start at different partitions.
 func (v *variantRouter) pickLanes(cb *commandBatch, want int) {
-	first := int(v.nextPartition.Add(1))
-	for i := range v.g.service.leaders {
+	first, leaders := int(v.nextPartition.Add(1)), v.g.service.liveLeaders()
+	for i := range leaders {
 		if len(cb.picked) >= want || v.readyLanes.Load() <= 0 {
 			return
 		}
-		v.g.service.leaders[(first+i)%len(v.g.service.leaders)].takeVariantLanes(v.g, want-len(cb.picked), cb)
+		leaders[(first+i)%len(leaders)].takeVariantLanes(v.g, want-len(cb.picked), cb)
 	}
 }
 

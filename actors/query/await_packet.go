@@ -13,6 +13,9 @@ import (
 // Between two checks, AwaitPacket pauses for pausePerWaiter multiplied by the number of waiting callers. This allows 10,000 checks per second in total.
 const pausePerWaiter = 100 * time.Microsecond
 
+// splitPollInterval is how often AwaitPacket checks whether a sealed partition has been replaced by its children.
+const splitPollInterval = 50 * time.Millisecond
+
 // AwaitPacket blocks until a repository reaches the given sequence, or the waiting time ends. The repository need not exist.
 // AwaitPacket reads the state again after each applied entry. Notifying it of each packet instead would slow down Apply.
 func (h *Handler) AwaitPacket(ctx context.Context, repo string, seq repository.Seq, wait time.Duration) error {
@@ -21,11 +24,16 @@ func (h *Handler) AwaitPacket(ctx context.Context, repo string, seq repository.S
 	}
 	h.packetWaiters.Add(1)
 	defer h.packetWaiters.Add(-1)
-	p, over := h.partitionOf(repo), time.After(wait)
+	over := time.After(wait)
 	for {
+		p := h.partitionOf(repo)
 		applied := p.NextApply()
+		var recheck <-chan time.Time
 		var info repository.RepoInfo
 		err := p.View(func(m *repository.View) (err error) {
+			if _, sealed := m.Sealed(); sealed {
+				recheck = time.After(splitPollInterval)
+			}
 			info, _, err = m.Repo(nocopy.Bytes(repo))
 			return err
 		})
@@ -37,6 +45,7 @@ func (h *Handler) AwaitPacket(ctx context.Context, repo string, seq repository.S
 		}
 		select {
 		case <-applied:
+		case <-recheck:
 		case <-over:
 			return nil
 		case <-h.delivery.Stopping():

@@ -2,9 +2,7 @@ package query
 
 import (
 	"context"
-	"encoding/hex"
 	"slices"
-	"strconv"
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -40,39 +38,28 @@ func (h *Handler) RedriveOrDiscard(ctx context.Context, o DeadLetterCommand) (do
 	if o.Seq != 0 && o.Repo == "" {
 		return done, refuse.Invalid("repo_id", "is required with a sequence")
 	}
-	g, from, last, after, err := h.deadLetterRange(&o.DeadLetterQuery)
+	g, c, err := h.deadLetterRange(&o.DeadLetterQuery)
 	if err != nil {
 		return done, err
 	}
-	for at := from; at <= last; {
-		if done.Examined >= int(o.Limit) {
-			done.Next = formatCursor(at, after)
-			return done, nil
-		}
-		page, err := h.runDeadLetterCommand(ctx, h.partitions[at], g, &o, after, min(int(o.Limit)-done.Examined, lettersPerCommand))
-		switch {
-		case err != nil && (at > from || done.Examined > 0):
-			done.Next = formatCursor(at, after) // the next call, which continues at this cursor, gets the error
-			return done, nil
-		case err != nil:
+	for first := true; !c.isDone() && done.Examined < int(o.Limit); first = false {
+		at := c.current()
+		page, err := h.runDeadLetterCommand(ctx, h.partition(at.partition), g, &o, at.after, min(int(o.Limit)-done.Examined, lettersPerCommand))
+		if err != nil && first {
 			return done, err
+		} else if err != nil {
+			break // the next call, which continues at this cursor, gets the error
 		}
 		done.Examined += page.Examined
 		done.Count += page.Count
-		if after = page.Next; after == nil {
-			at++
-		}
+		c.advance(page.Next)
 	}
+	done.Next = c.String()
 	return done, nil
 }
 
 // LogTimeMs returns the current log time in Unix milliseconds.
 func (h *Handler) LogTimeMs() int64 { return h.cfg.NowMs() }
-
-// formatCursor encodes a partition and the key of the last dead letter that was examined in it.
-func formatCursor(at int, after []byte) string {
-	return strconv.Itoa(at) + "." + hex.EncodeToString(after)
-}
 
 // runDeadLetterCommand proposes one command to p, and waits for its outcome.
 func (h *Handler) runDeadLetterCommand(ctx context.Context, p Partition, g repository.GroupID, o *DeadLetterCommand, after []byte, limit int) (repository.DeadOutcome, error) {

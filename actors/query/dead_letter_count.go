@@ -35,14 +35,15 @@ func (h *Handler) CountDead(ctx context.Context, q DeadLetterQuery) (*waystation
 	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, err
 	}
-	g, at, last, after, err := h.deadLetterRange(&q)
+	g, c, err := h.deadLetterRange(&q)
 	if err != nil {
 		return nil, err
 	}
 	if err := h.awaitLogTimeAfter(ctx, q.UntilMs); err != nil {
 		return nil, err
 	}
-	if err := awaitBarrier(ctx, h.partitions[at]); err != nil {
+	p, after := h.partition(c.current().partition), c.current().after
+	if err := awaitBarrier(ctx, p); err != nil {
 		return nil, err
 	}
 	if err := h.scans.Acquire(ctx, 1); err != nil {
@@ -52,7 +53,7 @@ func (h *Handler) CountDead(ctx context.Context, q DeadLetterQuery) (*waystation
 	out, tally, selects := &waystationv1.CountDeadLettersResponse{}, errorgroup.Tally{}, q.matcher()
 	for more := true; more; more = after != nil && out.Examined < lettersPerStep {
 		var list []repository.DeadLetter
-		err := yieldAndView(ctx, h.partitions[at], func(m *repository.View) (err error) {
+		err := yieldAndView(ctx, p, func(m *repository.View) (err error) {
 			list, after, err = m.DeadLetters(g, nocopy.Bytes(q.Repo), after, lettersPerView)
 			return err
 		})
@@ -67,11 +68,8 @@ func (h *Handler) CountDead(ctx context.Context, q DeadLetterQuery) (*waystation
 			}
 		}
 	}
-	if out.ErrorGroups = tally.Largest(); after != nil {
-		out.Cursor = formatCursor(at, after)
-	} else if at < last {
-		out.Cursor = formatCursor(at+1, nil)
-	}
+	c.advance(after)
+	out.ErrorGroups, out.Cursor = tally.Largest(), c.String()
 	return out, nil
 }
 

@@ -2,12 +2,9 @@ package query
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -73,7 +70,7 @@ func (h *Handler) DeadLetters(ctx context.Context, q DeadLetterQuery) (dead []*w
 	if err := checkDeadLetterQuery(&q); err != nil {
 		return nil, "", err
 	}
-	g, from, last, after, err := h.deadLetterRange(&q)
+	g, c, err := h.deadLetterRange(&q)
 	if err != nil {
 		return nil, "", err
 	}
@@ -81,23 +78,20 @@ func (h *Handler) DeadLetters(ctx context.Context, q DeadLetterQuery) (dead []*w
 	if q.Errors != (ErrorFilter{}) { // callers without an error filter may mistake a short page for the last page
 		room.letters = lettersPerStep
 	}
-	for at := from; at <= last; at, after = at+1, nil {
-		page, cursor, err := h.readDeadLetters(ctx, h.partitions[at], g, &q, after, int(q.Limit)-len(dead), &room)
-		if at > from && errors.Is(err, refuse.NotLeader) {
-			return dead, formatCursor(at, nil), nil // the next page starts on another leader
+	for first := true; ; first = false {
+		at := c.current()
+		page, after, err := h.readDeadLetters(ctx, h.partition(at.partition), g, &q, at.after, int(q.Limit)-len(dead), &room)
+		if !first && errors.Is(err, refuse.NotLeader) {
+			return dead, c.String(), nil // the next page starts on another leader
 		}
 		if err != nil {
 			return nil, "", err
 		}
 		dead = append(dead, page...)
-		switch {
-		case cursor != nil:
-			return dead, formatCursor(at, cursor), nil
-		case (len(dead) >= int(q.Limit) || room.letters <= 0) && at < last:
-			return dead, formatCursor(at+1, nil), nil
+		if c.advance(after); after != nil || c.isDone() || len(dead) >= int(q.Limit) || room.letters <= 0 {
+			return dead, c.String(), nil
 		}
 	}
-	return dead, "", nil
 }
 
 func (q *DeadLetterQuery) filter() repository.DeadFilter {
@@ -133,29 +127,6 @@ func checkDeadLetterQuery(q *DeadLetterQuery) error {
 		return refuse.Invalid("reason", "must be attempts, expired, rejected, retention, poison or parked")
 	}
 	return q.Errors.Check()
-}
-
-// deadLetterRange returns the group and the partitions that a query covers, and the key after which
-// it starts in the first partition.
-func (h *Handler) deadLetterRange(q *DeadLetterQuery) (g repository.GroupID, from, last int, after []byte, err error) {
-	if g, err = h.delivery.GroupID(q.Group); err != nil {
-		return 0, 0, 0, nil, err
-	}
-	last = len(h.partitions) - 1
-	if q.Repo != "" {
-		from = h.partitionIndex(q.Repo)
-		last = from
-	}
-	if q.Cursor == "" {
-		return g, from, last, nil, nil
-	}
-	partition, key, ok := strings.Cut(q.Cursor, ".")
-	at, errAt := strconv.Atoi(partition)
-	after, errKey := hex.DecodeString(key)
-	if !ok || errAt != nil || errKey != nil || at < from || at > last {
-		return 0, 0, 0, nil, refuse.Invalid("cursor", "is not one that this list returned")
-	}
-	return g, at, last, after, nil
 }
 
 // readDeadLetters reads one partition's part of a page. It stops when the reply is full, and omits

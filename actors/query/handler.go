@@ -14,12 +14,14 @@ import (
 	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/internal/nocopy"
+	"github.com/waystation/waystation/actors/internal/partitionset"
 	"github.com/waystation/waystation/actors/internal/resultcodec"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/check"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // Partition is what queries need from a partition; *actors.Partition implements it.
@@ -82,23 +84,23 @@ const maxScans = 2
 // Handler answers queries. It has no goroutine, and is safe for concurrent use. Its errors are
 // a *refuse.Refusal or the error of the context.
 type Handler struct {
-	cfg        Config
-	partitions []Partition
-	hash       func(repo []byte) repository.PartitionID
-	delivery   Delivery
-	log        *slog.Logger
+	cfg       Config
+	layout    func() partition.Layout
+	partition func(repository.PartitionID) Partition
+	hash      func(repo []byte) repository.PartitionID
+	delivery  Delivery
+	log       *slog.Logger
 
 	decompressor  *resultcodec.Decompressor
 	results       *resultCache
 	scans         *semaphore.Weighted // limits the concurrent scans to maxScans
-	outputQueues  []outputQueue       // by partition
-	commandTag    atomic.Uint64       // distinguishes the commands that share an entry
-	packetWaiters atomic.Int64        // the number of callers that wait in AwaitPacket
+	outputQueues  partitionset.Table[outputQueue]
+	commandTag    atomic.Uint64 // distinguishes the commands that share an entry
+	packetWaiters atomic.Int64  // the number of callers that wait in AwaitPacket
 }
 
-// New returns a Handler for partitions, which are ordered by id. hash maps a repository to its
-// partition.
-func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) repository.PartitionID, delivery Delivery, logger *slog.Logger, reg prometheus.Registerer) (*Handler, error) {
+// New returns a Handler for a node's partitions. It follows their splits.
+func New[P Partition](cfg Config, partitions partitionset.Source[P], delivery Delivery, logger *slog.Logger, reg prometheus.Registerer) (*Handler, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("validate query settings: %w", err)
 	}
@@ -109,10 +111,9 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 		start := time.Now()
 		cfg.Mono = func() time.Duration { return time.Since(start) }
 	}
-	h := &Handler{cfg: cfg, hash: hash, delivery: delivery, log: logger, scans: semaphore.NewWeighted(maxScans), outputQueues: make([]outputQueue, len(partitions))}
-	for i, p := range partitions {
-		h.outputQueues[i].proposed = semaphore.NewWeighted(maxProposedOutputBytes)
-		h.partitions = append(h.partitions, p)
+	h := &Handler{
+		cfg: cfg, layout: partitions.Layout, hash: partitions.PartitionOf, delivery: delivery, log: logger, scans: semaphore.NewWeighted(maxScans),
+		partition: func(id repository.PartitionID) Partition { return partitions.Partition(id) },
 	}
 	var err error
 	if h.decompressor, err = resultcodec.NewDecompressor(); err != nil {
@@ -124,11 +125,7 @@ func New[P Partition](cfg Config, partitions []P, hash func(repo []byte) reposit
 	return h, nil
 }
 
-func (h *Handler) partitionIndex(repo string) int {
-	return int(h.hash(nocopy.Bytes(repo))) % len(h.partitions)
-}
-
-func (h *Handler) partitionOf(repo string) Partition { return h.partitions[h.partitionIndex(repo)] }
+func (h *Handler) partitionOf(repo string) Partition { return h.partition(h.hash(nocopy.Bytes(repo))) }
 
 // groupsOf returns the groups whose filters take a repository.
 func groupsOf(m *repository.View, repo string) []repository.GroupConfig {

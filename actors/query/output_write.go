@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -40,6 +41,10 @@ type outputQueue struct {
 	proposed *semaphore.Weighted
 }
 
+func newOutputQueue(repository.PartitionID) *outputQueue {
+	return &outputQueue{proposed: semaphore.NewWeighted(maxProposedOutputBytes)}
+}
+
 // RefusedOutputLevel is the refusal for live output while the cluster's feature level is too low.
 var RefusedOutputLevel = refuse.Invalid("", "live output needs a higher feature level: update all nodes, and then run `waystation upgrade`")
 
@@ -64,8 +69,8 @@ func (h *Handler) WriteOutput(ctx context.Context, w OutputWrite) (*waystationv1
 	if err != nil {
 		return nil, err
 	}
-	at := h.partitionIndex(w.Repo)
-	p, queue, size := h.partitions[at], &h.outputQueues[at], int64(outputWriteOverhead+len(w.Data))
+	at := h.hash(nocopy.Bytes(w.Repo))
+	p, queue, size := h.partition(at), h.outputQueues.LoadOrCreate(at, newOutputQueue), int64(outputWriteOverhead+len(w.Data))
 	if err := checkOutputLevel(ctx, p); err != nil {
 		return nil, err
 	}

@@ -18,8 +18,13 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	if m.state.Applied != 0 && index != m.state.Applied+1 {
 		return fmt.Errorf("apply entry %d: out of order, the last applied entry is %d", index, m.state.Applied)
 	}
+	if _, sealed := m.Sealed(); sealed {
+		eff.Results.Void = true
+		m.storeApplied(index, eff)
+		return nil
+	}
 	m.writeTo(eff)
-	m.index, m.manifest, m.removedGroups = index, m.manifest[:0], m.removedGroups[:0]
+	m.index, m.term, m.manifest, m.removedGroups = index, term, m.manifest[:0], m.removedGroups[:0]
 	m.ageNames, m.ageRecords, m.removedNamespaces = m.ageNames[:0], 0, m.removedNamespaces[:0]
 	m.filteredTakers, m.examinedForEviction, m.rewrittenPackets = 0, 0, 0
 	m.state.Applying, m.settled = true, settledRange{}
@@ -45,11 +50,15 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	m.storeGroupsAndStats()
 	eff.Results.Groups = m.GroupCount()
 	eff.Results.ActiveGroups = m.ActiveGroups() + m.filteredTakers
-	m.state.Applied = index
-	eff.set(m.state.Keys.Meta(record.MetaApplied), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
+	m.storeApplied(index, eff)
 	m.state.Repos.Trim()
 	m.state.PackIdleNamespaces()
 	return nil
+}
+
+func (m *Machine) storeApplied(index uint64, eff *Effects) {
+	m.state.Applied = index
+	eff.set(m.state.Keys.Meta(record.MetaApplied), binary.BigEndian.AppendUint64(m.vbuf[:0], index))
 }
 
 func (m *Machine) applyEntry(term uint64, data []byte) error {
@@ -123,6 +132,8 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyEraseID(body)
 	case cmdExpedite:
 		return m.applyExpedite(body)
+	case cmdSeal:
+		return m.applySeal()
 	case cmdDeadLetters:
 		return m.applyDeadLetters(body)
 	}

@@ -66,6 +66,9 @@ const (
 	// This command requires LevelTenants.
 	cmdExpedite = 64
 
+	// This command requires LevelSplits.
+	cmdSeal = 70
+
 	commandHeader = 6
 )
 

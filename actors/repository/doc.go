@@ -44,6 +44,7 @@
 //	cancel, erase              withdraw.go      applyWithdraw
 //	erase of an id             erase_id.go      applyEraseID
 //	end a wait, promote        expedite.go      applyExpedite
+//	seal before a split        seal.go          applySeal
 //	park or unblock lanes      order_policy.go  applyPark
 //	create or update a group   group.go         applySetGroup
 //	index a group's lanes      backfill.go      applyBackfill

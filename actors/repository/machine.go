@@ -26,6 +26,30 @@ type Options struct {
 	ExpandedNamespaces int
 }
 
+func (o Options) withDefaults() Options {
+	if o.CachedRepositories <= 0 {
+		o.CachedRepositories = 16_384
+	}
+	if o.RecordCacheBytes <= 0 {
+		o.RecordCacheBytes = 256 * o.CachedRepositories
+	}
+	if o.FilterBytes <= 0 {
+		o.FilterBytes = 64 << 20
+	}
+	return o
+}
+
+// minDividedRepositories is the size below which Divided does not shrink the cache of repositories.
+const minDividedRepositories = 512
+
+// Divided returns the options of a partition that has one n-th of the repositories. Every partition has all namespaces.
+func (o Options) Divided(n int) Options {
+	o = o.withDefaults()
+	o.CachedRepositories = max(o.CachedRepositories/n, min(o.CachedRepositories, minDividedRepositories))
+	o.RecordCacheBytes, o.FilterBytes = max(o.RecordCacheBytes/n, 1), max(o.FilterBytes/n, 1)
+	return o
+}
+
 // Machine is one partition's replicated state machine: a [View] plus the code that applies commands. It is
 // not safe for concurrent use, and has no goroutine and no clock.
 type Machine struct {
@@ -37,7 +61,7 @@ type Machine struct {
 	delayedWrites      []func() // used only by the deliberate bugs in planted.go
 
 	// State of the entry that is being applied:
-	index             uint64
+	index, term       uint64
 	eff               *Effects
 	statsDirty        bool
 	removedGroups     []GroupID // groups whose removal this entry has completed
@@ -79,15 +103,7 @@ func (m *Machine) writeTo(eff *Effects) {
 
 // New loads the partition's settings, groups and clock from its state.
 func New(p PartitionID, r Reader, opt Options) (*Machine, error) {
-	if opt.CachedRepositories <= 0 {
-		opt.CachedRepositories = 16_384
-	}
-	if opt.RecordCacheBytes <= 0 {
-		opt.RecordCacheBytes = 256 * opt.CachedRepositories
-	}
-	if opt.FilterBytes <= 0 {
-		opt.FilterBytes = 64 << 20
-	}
+	opt = opt.withDefaults()
 	m := &Machine{state: state.Partition{
 		Keys: record.Keys{Partition: p}, Reader: r, Cfg: DefaultConfig(), Fences: map[string]record.Fence{}, MaxFilterBytes: opt.FilterBytes,
 		Repos: state.NewRepoCache(opt.CachedRepositories, 512*opt.CachedRepositories, opt.RecordCacheBytes),
@@ -131,6 +147,9 @@ func (m *Machine) loadMeta() (err error) {
 		return err
 	}
 	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaErasedIDs), m.state.ErasedIDs.Decode); err != nil {
+		return err
+	}
+	if _, err := m.state.GetRecord(m.state.Keys.Meta(record.MetaSealed), m.state.Seal.Decode); err != nil {
 		return err
 	}
 	_, err = m.state.GetRecord(m.state.Keys.Meta(record.MetaCarry), m.state.Carry.Decode)

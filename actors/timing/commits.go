@@ -20,7 +20,7 @@ type Committed struct {
 // Commits remembers the commit times of one partition's latest entries. It covers only entries that have packets
 // and were proposed by this node. It is safe for concurrent use.
 type Commits struct {
-	// Partitions is the cluster's number of partitions. Set it before the first use.
+	// Partitions is n if the partition has one n-th of the repositories. Set it before the first use.
 	Partitions int
 
 	mu    sync.Mutex
@@ -40,6 +40,13 @@ func (c *Commits) Add(index uint64, x Committed) {
 		c.slots = make([]commitSlot, min(nodeCommits/c.Partitions, partitionCommits))
 	}
 	c.slots[index%uint64(len(c.slots))] = commitSlot{index, x}
+}
+
+// Release forgets all commits, and frees their memory.
+func (c *Commits) Release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.slots = nil
 }
 
 // Find returns the commit of the entry with the given raft index. ok is false if the entry is too old, or another node proposed it.

@@ -130,14 +130,14 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	d.CallLeader = n.callLeader
 	d.Buffers = codec.NewPool()
 	in.resources.configureDelivery(&d)
-	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.admin.ConsumerGroups, n.logger, in.registry); err != nil {
+	if n.delivery, err = delivery.New(d, n.relay, n.admin.ConsumerGroups, n.logger, in.registry); err != nil {
 		return err
 	}
 	n.census.LimitedBy, n.census.OldestLeases = n.delivery.LimitedBy, n.delivery.OldestLeases
 	q := query.DefaultConfig()
 	q.NowMs, q.Mono = d.NowMs, d.Mono
 	in.resources.configureQueries(&q)
-	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, n.logger, in.registry); err != nil {
+	if n.queries, err = query.New(q, n.relay, n.delivery, n.logger, in.registry); err != nil {
 		return err
 	}
 	n.relay.Listen(&partitionListener{n.delivery, n})
@@ -146,7 +146,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 
 // startAdmin creates the admin service and the components that only this service uses.
 func (n *node) startAdmin(b *member.Membership, in *instance) (err error) {
-	n.census = census.New(n.relay.Partitions(), n.clock.NowMs)
+	n.census = census.New(n.relay, n.clock.NowMs)
 	n.admin, err = admin.New(admin.Config{
 		Settings: n.cfg, Limits: wireLimits(&n.cfg.Limits), Self: n.stores.id.Node, Founder: b.Founder, TargetLevel: n.targetLevel,
 		Meta: n.meta, Calls: n.calls, Member: n.member, Engine: n.engine, Relay: n.relay, Census: n.census,

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // MoreLimits holds the limits of a group that require LevelTenants. Copies of it share the values behind its pointers,
@@ -82,9 +83,18 @@ type Pool struct {
 	Shared uint64
 }
 
-// Home returns the partition that lends the pool's limits to all partitions, itself included.
+// Home returns the partition that lends the pool's limits to all partitions, itself included, in a cluster that has not split.
 func (p Pool) Home(partitions int) PartitionID {
 	return PartitionID((uint64(p.Group) + p.Shared) % uint64(partitions))
+}
+
+// HomeIn is Home for any layout. When a home is split, its lower child takes over.
+func (p Pool) HomeIn(l partition.Layout) PartitionID {
+	id := p.Home(l.Initial)
+	for l.IsRetired(id) {
+		id = l.Children(id)[0]
+	}
+	return id
 }
 
 // Pool returns the pool from which the group borrows.

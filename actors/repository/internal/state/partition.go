@@ -42,6 +42,7 @@ type Partition struct {
 	LogTimeMs         int64
 	Applied           uint64
 	Spilled           uint64
+	Seal              record.Seal
 	Carry             record.IDCarry
 	LastErase         uint64
 	ErasedIDs         record.ErasedIDs

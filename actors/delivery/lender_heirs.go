@@ -1,0 +1,56 @@
+package delivery
+
+import (
+	"slices"
+	"time"
+
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
+)
+
+// A partition that is split cannot return its loan. Its heirs start without a share, but with the parent's charges and
+// leases, which they report as a debt. The home keeps counting the parent's loan until it has recorded the debts of all
+// heirs, and then clears it. So the same use counts twice for a moment, but it always counts.
+
+// auditHeirsEvery replaces auditEvery while the loan of a retired partition blocks a part of the limits.
+const auditHeirsEvery = 200 * time.Millisecond
+
+// findRetiredLoans adds the retired partitions for which the home still counts something to l.retiredLoans. It returns
+// their heirs that must be asked for a report. The caller holds l.mu.
+func (l *lender) findRetiredLoans(h *repository.Home, layout partition.Layout) (silent []callerKey) {
+	for id := range layout.NextParent() {
+		if _, ok := clearingLend(h, id); !ok {
+			continue
+		}
+		l.retiredLoans = append(l.retiredLoans, callerKey{h.Group, id})
+		for _, heir := range layout.Heirs(id) {
+			if key := (callerKey{h.Group, heir}); !l.reported[key] && l.isSilent(key) {
+				silent = append(silent, key)
+			}
+		}
+	}
+	return silent
+}
+
+// clearRetiredLoans returns the commands for the retired partitions whose heirs have all reported. The caller holds l.mu.
+func (l *lender) clearRetiredLoans(homes []repository.Home, layout partition.Layout) (lends []repository.Lend) {
+	for _, key := range l.retiredLoans {
+		at := slices.IndexFunc(homes, func(h repository.Home) bool { return h.Group == key.group })
+		isMissing := func(heir repository.PartitionID) bool { return !l.reported[callerKey{key.group, heir}] }
+		if at < 0 || slices.ContainsFunc(layout.Heirs(key.partition), isMissing) {
+			continue
+		}
+		if lend, ok := clearingLend(&homes[at], key.partition); ok {
+			lends = append(lends, lend)
+		}
+	}
+	return lends
+}
+
+// clearingLend returns the command that ends a partition's loan and debt. ok is false if it has neither.
+func clearingLend(h *repository.Home, id repository.PartitionID) (x repository.Lend, ok bool) {
+	loan, debt := h.Account(id)
+	ok = loan.Share() != repository.Amount{} || debt != repository.Amount{}
+	loan.Returned = loan.Lent
+	return repository.Lend{Group: h.Group, Partition: id, Loan: loan}, ok
+}
