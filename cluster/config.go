@@ -67,6 +67,9 @@ type Config struct {
 	// only replica of a group is never held.
 	HoldAtStart bool
 
+	// PartitionNumber returns the number under which users know the partition of a group, for events. It must not block.
+	PartitionNumber func(g storage.RaftGroupID) int
+
 	// Zone returns the zone of a replica's node, or "" if the node is unknown or has no zone. It must be fast. If Zone is nil, there are no zones.
 	Zone func(g storage.RaftGroupID, r storage.ReplicaID) string
 
@@ -150,6 +153,7 @@ type Config struct {
 // DefaultConfig returns a node's default settings. The caller adds the stores and the callbacks.
 func DefaultConfig() Config {
 	return Config{
+		PartitionNumber:    func(g storage.RaftGroupID) int { return int(g) - 1 },
 		Tick:               50 * time.Millisecond,
 		ElectionTicks:      10,
 		HeartbeatTicks:     3,

@@ -282,7 +282,7 @@ func (g *raftGroup) fail(err error) {
 	} else {
 		e.metrics.replicasFailed.Inc()
 		e.cfg.Logger.Error("replica stopped", slog.Any("group", g.id), slog.Any("replica", g.replica), slog.Uint64("applied", g.applied.Load()),
-			slog.Any("err", err), StopEvent(g.id, err))
+			slog.Any("err", err), StopEvent(g.id, e.cfg.PartitionNumber, err))
 	}
 	if term := g.leaderTerm.Swap(0); term != 0 {
 		e.applier.notifyLeadershipLost(g, term)

@@ -44,14 +44,14 @@ func quarantineIfCorrupt(err error) error {
 }
 
 // StopEvent returns the event attribute for the log line that reports that err has stopped group
-// g's replica. The event is a quarantine if err means damage.
-func StopEvent(g storage.RaftGroupID, err error) slog.Attr {
+// g's replica. The event is a quarantine if err means damage. number is as in [Config.PartitionNumber].
+func StopEvent(g storage.RaftGroupID, number func(storage.RaftGroupID) int, err error) slog.Attr {
 	name, subject := event.ReplicaStopped, "cluster state"
 	if errors.Is(quarantineIfCorrupt(err), ErrQuarantined) {
 		name = event.ReplicaQuarantined
 	}
 	if g > 0 {
-		subject = fmt.Sprintf("partition %d", g-1)
+		subject = fmt.Sprintf("partition %d", number(g))
 	}
 	return name.Of(subject, subject+": "+err.Error())
 }

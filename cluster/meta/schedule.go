@@ -22,7 +22,7 @@ type Schedule struct {
 	Definition []byte
 	// SinceMs is the log time after which the schedule's times count.
 	SinceMs int64
-	// Partition publishes the packets, and stores the last published time.
+	// Partition publishes the packets, and stores the last published time. If it is retired, the heir that has the repository does.
 	Partition uint16
 	// Moving is set after Partition has changed, until the partition From has handed over the last
 	// time. No partition publishes meanwhile.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 const (
@@ -140,7 +141,8 @@ func (c *SetSchedule) apply(v *View, at ApplyContext) ApplyEffects {
 	revision := ch.next.Schedules.raiseRevision(ch)
 	if s.ID == 0 {
 		s.ID, s.Name = revision, c.Name
-	} else if !s.Moving && s.Partition != c.Partition {
+	} else if !s.Moving && (s.Partition != c.Partition || v.Cluster.Layout().IsRetired(partition.ID(c.Partition))) {
+		// A sender that does not know of a split yet may have moved the schedule from one child to the other.
 		s.Moving, s.From = true, s.Partition
 	}
 	s.Version, s.SinceMs, s.Partition, s.Definition = s.Version+1, c.SinceMs, c.Partition, slices.Clone(c.Definition)

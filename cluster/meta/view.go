@@ -218,11 +218,19 @@ func filter[T any](list []T, keep func(*T) bool) (out []T) {
 func RaftGroupOf[P ~uint16](p P) storage.RaftGroupID { return storage.RaftGroupID(p) + 1 }
 
 // RaftGroupName returns the name that messages use for a raft group.
-func RaftGroupName(g storage.RaftGroupID) string {
+func (c *Cluster) RaftGroupName(g storage.RaftGroupID) string {
 	if g == MetaGroup {
 		return "meta"
 	}
-	return fmt.Sprintf("partition %d", g-1)
+	return fmt.Sprintf("partition %d", c.PartitionNumber(g))
+}
+
+// PartitionNumber returns the number under which users know the partition of a raft group, or -1 for meta.
+func (c *Cluster) PartitionNumber(g storage.RaftGroupID) int {
+	if c.Splits == 0 || g == MetaGroup { // Splits is also 0 before the cluster is created
+		return int(g) - 1
+	}
+	return c.Layout().Number(PartitionOf(g))
 }
 
 // MetaGroup is the raft group of meta itself.

@@ -38,7 +38,7 @@ func (m *Mover) newPlanner(in *Input) *groupPlanner {
 	return g
 }
 
-func (g *groupPlanner) name() string { return meta.RaftGroupName(g.in.Group) }
+func (g *groupPlanner) name() string { return g.in.View.Cluster.RaftGroupName(g.in.Group) }
 
 // describeReplica returns a replica's id and node name for messages.
 func (g *groupPlanner) describeReplica(id storage.ReplicaID) string {

@@ -157,7 +157,7 @@ func (p *planner) fillWithCurrentNodes(g storage.RaftGroupID, current []meta.Rep
 	})
 	if len(picks) < copies {
 		p.blocked = append(p.blocked, Reason{
-			Group: g, Text: fmt.Sprintf("%s: no node is available to take copy %d of %d", meta.RaftGroupName(g), len(picks)+1, copies),
+			Group: g, Text: fmt.Sprintf("%s: no node is available to take copy %d of %d", p.view.Cluster.RaftGroupName(g), len(picks)+1, copies),
 		})
 	}
 	return picks

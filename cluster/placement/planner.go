@@ -94,13 +94,13 @@ func (p *planner) node(id identity.NodeID) *memberNode {
 }
 
 func (p *planner) addBlocked(g storage.RaftGroupID, n *memberNode, why string) {
-	p.blocked = append(p.blocked, Reason{Group: g, Node: n.ID, Text: fmt.Sprintf("%s: node %s %s", meta.RaftGroupName(g), n.Name, why)})
+	p.blocked = append(p.blocked, Reason{Group: g, Node: n.ID, Text: fmt.Sprintf("%s: node %s %s", p.view.Cluster.RaftGroupName(g), n.Name, why)})
 }
 
 // describe lists the replicas that a group gains, loses or changes the role of.
 func (p *planner) describe(t *groupTarget) string {
 	var b strings.Builder
-	b.WriteString(meta.RaftGroupName(t.group))
+	b.WriteString(p.view.Cluster.RaftGroupName(t.group))
 	for _, w := range t.desired {
 		i := slices.IndexFunc(t.current, func(r meta.Replica) bool { return r.ID == w.Replica })
 		switch {

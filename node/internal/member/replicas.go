@@ -127,7 +127,7 @@ func (m *Member) ensureReplica(p *Components, r meta.Replica) {
 			return // the folder may have been rolled back, which only the peers know: wait for endStartupHold
 		}
 		if err := m.startReplica(p, r.Group, r.ID); err != nil && m.ctx.Err() == nil && !errors.Is(err, cluster.ErrQuarantined) { // the engine logs a quarantine
-			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, err))
+			m.log.Error("replica does not start", slog.Any("group", r.Group), slog.Any("replica", r.ID), slog.Any("err", err), cluster.StopEvent(r.Group, m.cfg.View().Cluster.PartitionNumber, err))
 		}
 	case st.Replica == r.ID && errors.Is(st.Err, cluster.ErrQuarantined) && m.startRecorded.Load():
 		if err := p.SaveLostEntries(r.Group); err != nil {
@@ -162,7 +162,7 @@ func (m *Member) replaceQuarantined(p *Components, r meta.Replica, why error) {
 	case errors.Is(err, meta.ErrNeededForMajority):
 		m.log.Error("replica is damaged and cannot be replaced: its group has no majority of copies without it. Bring the nodes back that have others; "+
 			"or stop this node and check what `recover --data-dir DIR` can save, or `restore` a backup",
-			"group", r.Group, "partition", int64(r.Group)-1, "replica", r.ID, "why", why)
+			"group", r.Group, "partition", m.cfg.View().Cluster.PartitionNumber(r.Group), "replica", r.ID, "why", why)
 	case err != nil:
 		m.log.Error("quarantined replica is not replaced", "group", r.Group, "replica", r.ID, "why", why, "err", err)
 	}
