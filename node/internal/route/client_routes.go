@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -39,14 +40,20 @@ func (r *Router) routesProto(t *leaderTable) *waystationv1.Routes {
 		out.Nodes = append(out.Nodes, &waystationv1.RouteNode{Id: id, Grpc: nodes[id].GRPCAddr, Http: nodes[id].HTTPAddr})
 		nodeNumbers[id] = uint32(len(out.Nodes))
 	}
-	for i := range t.targets {
-		p := new(waystationv1.RoutePartition)
-		if to := &t.targets[i]; to.hasLeader {
-			p.Leader, p.Term = nodeNumbers[to.node], to.term
+	for number := range t.layout.Numbers() {
+		p, id := new(waystationv1.RoutePartition), t.layout.At(number)
+		if to := &t.targets[id]; to.hasLeader {
+			p.Leader, p.Term = nodeNumbers[to.node], clientTerm(t.layout, id, to.term)
 		}
 		out.Partitions = append(out.Partitions, p)
 	}
 	return out
+}
+
+// clientTerm returns the term that clients see. For each number they keep the leader with the highest term, so a child's terms must be
+// above all terms of its parent. Raft's terms do not ensure that, because a sealed parent can still hold elections.
+func clientTerm(l partition.Layout, id partition.ID, term uint64) uint64 {
+	return term + uint64(l.Divisor(id)/l.Initial-1)<<32 // below 2^53, so JavaScript reads it exactly
 }
 
 // Routes implements api.RoutedRelay.

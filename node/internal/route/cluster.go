@@ -1,10 +1,15 @@
 package route
 
-import "github.com/waystation/waystation/actors/repository"
+import (
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
+)
 
 // Cluster reports the nodes and the partition leaders. Its methods return quickly and are safe for
 // concurrent use.
 type Cluster interface {
+	// Layout returns the cluster's partitions.
+	Layout() partition.Layout
 	// Leader returns the node that leads a partition. ok is false while no leader is known.
 	Leader(p repository.PartitionID) (l Leader, ok bool)
 	// OnlyCopyDamaged reports whether the only replica of a partition is on this node and is damaged. Such a
@@ -16,7 +21,7 @@ type Cluster interface {
 	Self() Node
 	// Nodes returns the other nodes that are serving.
 	Nodes() []Node
-	// Changed returns a channel that is closed at the next change of a leader or a node.
+	// Changed returns a channel that is closed at the next change of the layout, a leader or a node.
 	Changed() <-chan struct{}
 }
 

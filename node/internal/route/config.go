@@ -12,9 +12,8 @@ import (
 
 // Config configures a Router.
 type Config struct {
-	// Partitions and HashSeed are the cluster's, as in actors.Config.
-	Partitions int
-	HashSeed   uint64
+	// HashSeed is the cluster's, as in actors.Config.
+	HashSeed uint64
 	// ClusterID identifies the cluster to clients.
 	ClusterID string
 	// Namespaces finds the namespaces of the calls that other nodes forward. If it is nil, there is only
@@ -48,7 +47,7 @@ type Config struct {
 // DefaultConfig returns the settings for a new cluster in one region.
 func DefaultConfig() Config {
 	return Config{
-		Partitions: 6, Limits: wire.DefaultLimits(),
+		Limits:      wire.DefaultLimits(),
 		CreditBytes: 16 << 20, CreditPackets: 4096, LinkPackets: 15_000, FrameBytes: 1 << 20,
 		FormerLeaderTimeout: 300 * time.Millisecond, AnswerTimeout: 10 * time.Second, CallTimeout: 10 * time.Second,
 	}
@@ -57,7 +56,6 @@ func DefaultConfig() Config {
 // Validate checks the settings that depend on the cluster or on the node's limits. It joins all problems into one error.
 func (c *Config) Validate() error {
 	errs := check.Faults{c.Limits.Validate()}
-	errs.AddIf(c.Partitions <= 0, "partitions: %d, must be positive", c.Partitions)
 	errs.AddIf(c.FrameBytes > c.Limits.FrameBytes, "frame bytes: %d, at most %d are allowed in a frame", c.FrameBytes, c.Limits.FrameBytes)
 	largest := c.Limits.MessageBytes()
 	errs.AddIf(c.CreditBytes < largest, "credit bytes: %d, must hold the largest packet of %d", c.CreditBytes, largest)

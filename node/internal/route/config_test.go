@@ -9,7 +9,6 @@ import (
 
 func TestConfigLimits(t *testing.T) {
 	for i, set := range []func(c *Config, beyond int){
-		func(c *Config, n int) { c.Partitions = 1 - n },
 		func(c *Config, n int) { c.Limits.FramePackets = 1 - n },
 		func(c *Config, n int) { c.FrameBytes = c.Limits.FrameBytes + n },
 		func(c *Config, n int) { c.CreditBytes = c.Limits.MessageBytes() - n },

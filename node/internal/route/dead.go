@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/errorgroup"
+	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/api"
@@ -80,21 +81,16 @@ func (r *Router) LogTimeMs() int64 { return r.delivery.LogTimeMs() }
 // the calls.
 func (r *Router) forEachDeadPage(ctx context.Context, q *query.DeadLetterQuery, page func(p repository.PartitionID) (n int, cursor string, err error)) (next string, err error) {
 	q.Limit = cmp.Or(q.Limit, defaultDeadPageLen)
-	at, allPartitions := 0, q.Repo == ""
-	if !allPartitions {
-		at = int(r.PartitionOf(ctx, q.Repo))
+	allPartitions := q.Repo == ""
+	if allPartitions {
+		q.Cursor = cmp.Or(q.Cursor, firstCursor)
 	}
-	if q.Cursor != "" {
-		n, ok := r.cursorPartition(q.Cursor)
-		if !ok || !allPartitions && n != at {
-			return "", &refuse.Refusal{Code: refuse.CodeInvalidArgument, Field: "cursor", Message: "is not one that this list returned"}
-		}
-		at = n
-	} else if allPartitions {
-		q.Cursor = "0."
+	at, err := r.cursorPartition(ctx, q.Repo, q.Cursor)
+	if err != nil {
+		return "", err
 	}
 	for {
-		n, cursor, err := page(repository.PartitionID(at))
+		n, cursor, err := page(at)
 		if err != nil {
 			return "", err
 		}
@@ -102,19 +98,40 @@ func (r *Router) forEachDeadPage(ctx context.Context, q *query.DeadLetterQuery, 
 		if cursor == "" || !allPartitions || q.Limit == 0 {
 			return cursor, nil
 		}
-		to, ok := r.cursorPartition(cursor)
-		if !ok || to < at || to == at && n == 0 {
-			return cursor, nil // the leader ended the page early
+		to, unknown := r.cursorPartition(ctx, "", cursor)
+		if l := r.table.Load().layout; unknown != nil || l.Number(to) < l.Number(at) || to == at && n == 0 {
+			return cursor, nil //nolint:nilerr // the leader ended the page early, or knows a newer layout
 		}
 		at, q.Cursor = to, cursor
 	}
 }
 
-// cursorPartition returns the partition that a cursor points into.
-func (r *Router) cursorPartition(cursor string) (p int, ok bool) {
-	number, _, _ := strings.Cut(cursor, ".")
-	p, err := strconv.Atoi(number)
-	return p, err == nil && p >= 0 && p < r.cfg.Partitions
+// firstCursor is the start of the first range of hashes. It stays valid when partition 0 is split.
+const firstCursor = "0."
+
+var refusedCursor = refuse.Invalid("cursor", "is not one that this list returned")
+
+// cursorPartition returns the live partition in which a cursor continues. The cursor may be empty if there is a repository.
+// A cursor begins with a partition's id. If that partition has been split since, its heirs continue (actors/query, deadCursor).
+func (r *Router) cursorPartition(ctx context.Context, repo, cursor string) (repository.PartitionID, error) {
+	t := r.table.Load()
+	own := t.partitionOf(namespace.FromContext(ctx).ID, []byte(repo))
+	if cursor == "" {
+		return own, nil
+	}
+	text, _, _ := strings.Cut(cursor, ".")
+	n, err := strconv.ParseUint(text, 10, 16)
+	switch id := repository.PartitionID(n); {
+	case err != nil || id >= t.layout.AfterSplit().End():
+		return 0, refusedCursor
+	case id >= t.layout.End(): // this node has not heard of the latest split yet
+		return 0, refusedLeaderless
+	case repo == "":
+		return t.layout.Heirs(id)[0], nil
+	case !t.layout.Descends(own, id):
+		return 0, refusedCursor
+	}
+	return own, nil
 }
 
 func (r *Router) deadLettersAt(ctx context.Context, p repository.PartitionID, q query.DeadLetterQuery) ([]*waystationv1.DeadLetter, string, error) {
@@ -178,18 +195,24 @@ func (r *Router) CountDead(ctx context.Context, q query.DeadLetterQuery) (*wayst
 	if q.Repo != "" {
 		q.Cursor = cmp.Or(q.Cursor, strconv.Itoa(int(r.PartitionOf(ctx, q.Repo)))+".")
 	}
-	q.Cursor = cmp.Or(q.Cursor, "0.")
+	q.Cursor = cmp.Or(q.Cursor, firstCursor)
 	out, tally := &waystationv1.CountDeadLettersResponse{}, errorgroup.Tally{}
 	for begun := time.Now(); q.Cursor != "" && time.Since(begun) < deadStepTime; {
-		at, ok := r.cursorPartition(q.Cursor)
-		if !ok {
+		at, err := r.cursorPartition(ctx, q.Repo, q.Cursor)
+		if errors.Is(err, refusedCursor) {
 			return nil, refuse.Invalid("cursor", "is not one that this count returned")
+		} else if err != nil {
+			return nil, err
 		}
-		step, err := r.countDeadAt(ctx, repository.PartitionID(at), q)
+		step, err := r.countDeadAt(ctx, at, q)
 		if refusal, ok := errors.AsType[*refuse.Refusal](err); ok && refusal.Retriable() && q.Repo == "" {
-			out.Unanswered, step = append(out.Unanswered, uint32(at)), &waystationv1.CountDeadLettersResponse{}
-			if at+1 < r.cfg.Partitions {
-				step.Cursor = strconv.Itoa(at+1) + "."
+			l := r.table.Load().layout
+			if l.IsRetired(at) {
+				continue // with its heirs
+			}
+			out.Unanswered, step = append(out.Unanswered, uint32(l.Number(at))), &waystationv1.CountDeadLettersResponse{}
+			if step.Cursor, err = query.SkipPartition(l, q.Cursor); err != nil {
+				return nil, err
 			}
 		} else if err != nil {
 			return nil, err

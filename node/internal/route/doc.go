@@ -25,4 +25,6 @@
 // The former leader answers the packets that are in flight to it. Until it has answered, new packets for that partition are refused
 // with a short retry delay, so that they cannot overtake the earlier packets. If no answer arrives within
 // Config.FormerLeaderTimeout, a packet's outcome is unknown. Packets for a partition without a leader are refused at once.
+//
+// A split is a change of leader too: the parent's leader is the former leader of both children.
 package route

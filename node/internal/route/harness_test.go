@@ -83,7 +83,7 @@ type testConfig struct {
 func newThreeNodes(t testing.TB, change func(*testConfig)) *threeNodes {
 	t.Helper()
 	set := testConfig{DefaultConfig(), actors.DefaultConfig(), delivery.DefaultConfig()}
-	set.route.Partitions, set.relay.Partitions = testPartitions, testPartitions
+	set.relay.Partitions = testPartitions
 	set.relay.NotProposed = func(err error) bool { return errors.Is(err, fakeraft.ErrDropped) }
 	if change != nil {
 		change(&set)

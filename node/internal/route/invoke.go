@@ -25,6 +25,9 @@ type leaderAddr struct {
 // leaderOf returns a partition's leader, or a refusal if it has none.
 func (r *Router) leaderOf(p repository.PartitionID) (leaderAddr, error) {
 	t := r.table.Load()
+	if !t.layout.IsLive(p) {
+		return leaderAddr{}, refusedLeaderless
+	}
 	leader := &t.targets[p]
 	switch {
 	case !leader.hasLeader:
@@ -80,9 +83,9 @@ type leaderBatch[T any] struct {
 // splitByLeader divides a list by leader and keeps the order. It calls refuse for each element
 // whose partition has no leader.
 func splitByLeader[T any](ctx context.Context, r *Router, list []T, repo func(*T) string, refuse func(i int, why *refuse.Refusal)) (out []*leaderBatch[T]) {
-	ns := namespace.FromContext(ctx).ID
+	t, ns := r.table.Load(), namespace.FromContext(ctx).ID
 	for i := range list {
-		p := r.partitionOf(ns, []byte(repo(&list[i])))
+		p := t.partitionOf(ns, []byte(repo(&list[i])))
 		leader, err := r.leaderOf(p)
 		if err != nil {
 			refuse(i, r.noLeaderRefusal(p))

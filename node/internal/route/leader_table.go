@@ -5,11 +5,15 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // leaderTable is the router's immutable view of the partition leaders.
 type leaderTable struct {
-	targets []partitionTarget // by partition
+	layout  partition.Layout
+	seed    uint64
+	targets []partitionTarget // by id; a retired partition's target is zero
 	// allLocal is true if this node leads all partitions, so that nothing is forwarded.
 	allLocal bool
 	// anyRemote is true if another node leads at least one partition.
@@ -18,18 +22,39 @@ type leaderTable struct {
 	self      Node
 }
 
+// partitionOf returns the partition of a repository's plain name.
+func (t *leaderTable) partitionOf(ns namespace.ID, repo []byte) repository.PartitionID {
+	return t.layout.Of(partition.Hash(partition.Seed(t.seed, ns), repo))
+}
+
+// targetOf returns the target of a repository's partition.
+func (t *leaderTable) targetOf(ns namespace.ID, repo string) *partitionTarget {
+	return &t.targets[t.partitionOf(ns, []byte(repo))]
+}
+
+// live returns the targets of the live partitions.
+func (t *leaderTable) live() []partitionTarget { return t.targets[t.layout.NextParent():] }
+
 // partitionTarget is the destination of one partition's packets.
 type partitionTarget struct {
 	node             string
 	term             uint64
 	local, hasLeader bool
-	link             *forwardLink   // nil if the leader is local or unknown
-	formerLinks      []*forwardLink // links to former leaders that may have packets in flight
+	link             *forwardLink // nil if the leader is local or unknown
+	formerLinks      []formerLink
 }
 
-// formerLinksDrained reports whether the former leaders have answered all packets of p.
-func (t *partitionTarget) formerLinksDrained(p repository.PartitionID) bool {
-	return !slices.ContainsFunc(t.formerLinks, func(l *forwardLink) bool { return l != t.link && l.packetsInFlight(p) > 0 })
+// formerLink is a link to a former leader that may have packets in flight. After a split, the link has counted them for an ancestor.
+type formerLink struct {
+	link      *forwardLink
+	partition repository.PartitionID
+}
+
+func (f formerLink) drained() bool { return f.link.packetsInFlight(f.partition) == 0 }
+
+// formerLinksDrained reports whether the former leaders have answered all packets of the partition.
+func (t *partitionTarget) formerLinksDrained() bool {
+	return !slices.ContainsFunc(t.formerLinks, func(f formerLink) bool { return f.link != t.link && !f.drained() })
 }
 
 // watchCluster rebuilds the table after each change in the cluster, until the router stops.
@@ -63,14 +88,15 @@ func (r *Router) rebuildTable() {
 	if r.ctx.Err() != nil {
 		return
 	}
-	old := r.table.Load()
-	next := &leaderTable{targets: make([]partitionTarget, r.cfg.Partitions), allLocal: true, nodes: map[string]Node{}, self: r.cluster.Self()}
+	old, layout := r.table.Load(), r.cluster.Layout()
+	next := &leaderTable{
+		layout: layout, seed: r.cfg.HashSeed, targets: make([]partitionTarget, layout.End()), allLocal: true, nodes: map[string]Node{}, self: r.cluster.Self(),
+	}
 	for _, n := range r.cluster.Nodes() {
 		next.nodes[n.ID] = n
 	}
-	for i := range next.targets {
-		p := repository.PartitionID(i)
-		t := &next.targets[i]
+	for p := range layout.Live() {
+		t := &next.targets[p]
 		leader, ok := r.cluster.Leader(p)
 		t.node, t.term, t.local, t.hasLeader = leader.Node, leader.Term, leader.Local, ok
 		if t.hasLeader && !t.local {
@@ -82,7 +108,7 @@ func (r *Router) rebuildTable() {
 		}
 		next.allLocal = next.allLocal && t.hasLeader && t.local
 		if old != nil {
-			t.formerLinks = r.formerLinks(&old.targets[i], t, p)
+			t.formerLinks = r.formerLinks(old, formerLink{t.link, p})
 		}
 	}
 	r.table.Store(next)
@@ -93,18 +119,18 @@ func (r *Router) rebuildTable() {
 	}
 }
 
-// formerLinks returns the links, other than next's, that may still have packets of p in flight. It
+// formerLinks returns the links, other than the current one, that may still have packets of its partition in flight. It
 // also starts the timeout for a leader that has just been replaced.
-func (r *Router) formerLinks(old, next *partitionTarget, p repository.PartitionID) (list []*forwardLink) {
-	candidates := old.formerLinks
-	if old.link != nil && old.link != next.link {
-		candidates = append(candidates[:len(candidates):len(candidates)], old.link)
-		r.scheduleAbandon(old.link, p)
-	}
-	for _, l := range candidates {
-		if l != next.link && (l == old.link || l.packetsInFlight(p) > 0) {
-			list = append(list, l)
+func (r *Router) formerLinks(old *leaderTable, current formerLink) (list []formerLink) {
+	p := current.partition.AncestorIn(old.layout)
+	for _, f := range old.targets[p].formerLinks {
+		if f != current && !f.drained() {
+			list = append(list, f)
 		}
+	}
+	if last := (formerLink{old.targets[p].link, p}); last.link != nil && last != current {
+		list = append(list, last)
+		r.scheduleAbandon(last.link, p)
 	}
 	return list
 }

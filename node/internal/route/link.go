@@ -38,7 +38,7 @@ type forwardLink struct {
 	unanswered        inflight.Table[forwardedPacket]
 	sent              uint64          // packets passed to the current stream
 	framesSinceAnswer int             // frames sent since the last answer
-	loads             []partitionLoad // by partition
+	loads             []partitionLoad // by partition id; grows on demand
 	silentSince       time.Time
 }
 
@@ -67,7 +67,7 @@ type publishFrame struct {
 func (r *Router) newLink(n Node) *forwardLink {
 	l := &forwardLink{
 		refusedUnsent: withLeader(refusedUnsent, n.GRPCAddr), refusedCredit: withLeader(refusedCredit, n.GRPCAddr), refusedMoving: withLeader(refusedMoving, n.GRPCAddr),
-		r: r, node: n, stopped: make(chan struct{}), wake: make(chan struct{}, 1), loads: make([]partitionLoad, r.cfg.Partitions),
+		r: r, node: n, stopped: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	go l.run()
@@ -91,6 +91,9 @@ func (l *forwardLink) enqueue(list []routedPacket, sink actors.Sink, refused []a
 	for i := range list {
 		p := &list[i]
 		n := wire.UnpackedSize(p.raw) + packetOverhead
+		for int(p.partition) >= len(l.loads) {
+			l.loads = append(l.loads, partitionLoad{})
+		}
 		f := &l.loads[p.partition]
 		refusal := linkRefusal
 		if refusal == nil && (l.unanswered.Len() >= l.r.cfg.LinkPackets ||
@@ -197,6 +200,9 @@ func (l *forwardLink) releaseLoad(s *forwardedPacket) {
 func (l *forwardLink) packetsInFlight(p repository.PartitionID) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if int(p) >= len(l.loads) {
+		return 0
+	}
 	return l.loads[p].packets
 }
 

@@ -3,6 +3,7 @@ package route
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,13 +44,7 @@ type directSession struct {
 
 // Pending implements api.Session. A partition without a leader may have packets.
 func (d *directSession) Pending() bool {
-	t := d.r.table.Load()
-	for i := range t.targets {
-		if !t.targets[i].hasLeader {
-			return true
-		}
-	}
-	return d.localSession.Pending()
+	return slices.ContainsFunc(d.r.table.Load().live(), func(to partitionTarget) bool { return !to.hasLeader }) || d.localSession.Pending()
 }
 
 // Close implements api.Session.

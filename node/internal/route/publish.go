@@ -93,11 +93,11 @@ func (r *Router) routePacket(t *leaderTable, ns namespace.ID, p *wire.Packet) (*
 	if p.Bad != nil || len(p.Repo) == 0 { // any node can refuse an invalid packet
 		return nil, 0, nil //nolint:nilerr // the local relay refuses the packet
 	}
-	partition := r.partitionOf(ns, p.Repo)
+	partition := t.partitionOf(ns, p.Repo)
 	switch to := &t.targets[partition]; {
 	case !to.hasLeader:
 		return nil, partition, r.noLeaderRefusal(partition)
-	case len(to.formerLinks) > 0 && !to.formerLinksDrained(partition):
+	case len(to.formerLinks) > 0 && !to.formerLinksDrained():
 		if to.link != nil {
 			return nil, partition, to.link.refusedMoving
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
 )
@@ -229,14 +230,14 @@ func (m *silentRelay) Unpark(context.Context, string) (bool, error) { return fal
 func TestFramesPassAsTheyAreWhereAllIsLedHere(t *testing.T) {
 	m := &silentRelay{}
 	r := &Router{cfg: DefaultConfig(), relay: m}
-	r.table.Store(&leaderTable{allLocal: true, targets: make([]partitionTarget, r.cfg.Partitions)})
+	r.table.Store(&leaderTable{allLocal: true, targets: make([]partitionTarget, testPartitions)})
 	relay := r
 	f := &actors.Frame{Packets: make([]wire.Packet, 64)}
 	if n := testing.AllocsPerRun(100, func() { relay.Offer(f, nil) }); n != 0 {
 		t.Errorf("%v allocations a frame", n)
 	}
 	// In a cluster too, a frame whose packets are all local is passed on unchanged.
-	here := &leaderTable{targets: make([]partitionTarget, r.cfg.Partitions)}
+	here := &leaderTable{layout: partition.Layout{Initial: testPartitions}, targets: make([]partitionTarget, testPartitions)}
 	for i := range here.targets {
 		here.targets[i] = partitionTarget{local: true, hasLeader: true}
 	}
@@ -257,7 +258,7 @@ func BenchmarkSplit(b *testing.B) {
 	for i := range f.Packets {
 		f.Packets[i].Repo = fmt.Appendf(nil, "repo-%d", i)
 	}
-	here := &leaderTable{targets: make([]partitionTarget, r.cfg.Partitions)}
+	here := &leaderTable{layout: partition.Layout{Initial: testPartitions}, targets: make([]partitionTarget, testPartitions)}
 	for i := range here.targets {
 		here.targets[i] = partitionTarget{local: true, hasLeader: true}
 	}

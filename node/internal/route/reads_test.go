@@ -93,7 +93,7 @@ func TestReadsKeepEveryField(t *testing.T) {
 func TestDeadLetterCallsKeepEveryField(t *testing.T) {
 	atEitherLeader(t, func(t *testing.T, c *stubCluster, n *stubNode, repo string) {
 		q := filled[query.DeadLetterQuery]()
-		q.Repo, q.Reason, q.Limit, q.Cursor = repo, "expired", 1000, fmt.Sprint(c.r.partitionOf(0, []byte(repo)), ".x")
+		q.Repo, q.Reason, q.Limit, q.Cursor = repo, "expired", 1000, fmt.Sprint(c.r.table.Load().partitionOf(0, []byte(repo)), ".x")
 		q.Errors.ErrorGroup, q.Errors.Text = "f6403bd2fc0a7edf", "why"
 		x := &waystationv1.DeadLetter{RepoId: repo, Sequence: 2, Reason: "expired", LastError: "why", Packet: &waystationv1.CodePacket{RepoId: repo}}
 		want := &waystationv1.ListDeadLettersResponse{Dead: []*waystationv1.DeadLetter{x}, Cursor: "2.y"}
@@ -157,7 +157,7 @@ func TestDeadLetterPagesSpanPartitions(t *testing.T) {
 			dead, next, err := d.DeadLetters(t.Context(), query.DeadLetterQuery{Group: "g"})
 			testkit.Equal(t, name, []any{len(dead), next, err, len(c.a.calls.take())}, []any{x.n, x.next, nil, 2})
 		}
-		for _, q := range []query.DeadLetterQuery{{Cursor: "3."}, {Cursor: "-1."}, {Cursor: "x"}, {Cursor: "0.", Repo: c.repos[1]}, {Cursor: "2.", Repo: c.repos[1]}} {
+		for _, q := range []query.DeadLetterQuery{{Cursor: "5."}, {Cursor: "-1."}, {Cursor: "x"}, {Cursor: "0.", Repo: c.repos[1]}, {Cursor: "2.", Repo: c.repos[1]}} {
 			var why *refuse.Refusal
 			if _, _, err := d.DeadLetters(t.Context(), q); !errors.As(err, &why) || why.Field != "cursor" {
 				t.Errorf("%+v: %v", q, err)

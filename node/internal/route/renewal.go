@@ -28,7 +28,7 @@ func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.Ren
 	s.mu.Lock()
 	s.ledger.endExpired(time.Now())
 	for i := range list {
-		to := &t.targets[s.partitionOf(list[i].Repo)]
+		to := t.targetOf(s.ns, list[i].Repo)
 		x := &pendingRenewal{list[i], i, done}
 		y := s.remotes[to.node]
 		switch {

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/testkit/fakeraft"
 	"github.com/waystation/waystation/storage"
 )
@@ -114,3 +115,6 @@ type groupRegistry struct {
 	mu     sync.Mutex
 	byName map[string]repository.GroupConfig
 }
+
+// Layout implements Cluster.
+func (s *clusterView) Layout() partition.Layout { return partition.Layout{Initial: testPartitions} }

@@ -17,7 +17,11 @@ const minResultRetryDelay = 20 * time.Millisecond
 // Result waits for a packet's result at its partition's leader. If the leader is lost, the wait continues at the next leader.
 func (r *Router) Result(ctx context.Context, q query.ResultQuery) (x *waystationv1.PacketResult, err error) {
 	if r.table.Load().allLocal || time.Duration(q.WaitMs)*time.Millisecond > time.Minute {
-		return r.delivery.Result(ctx, q) // it also refuses a wait that is too long
+		start := time.Now()
+		if x, err = r.delivery.Result(ctx, q); !errors.Is(err, refuse.NotLeader) { // it also refuses a wait that is too long
+			return x, err
+		}
+		q.WaitMs -= min(uint32(time.Since(start).Milliseconds()), q.WaitMs) // even a single node stops leading a partition that is split
 	}
 	err = r.waitAtLeaders(ctx, q.WaitMs, func(waitMs uint32) (bool, error) {
 		q.WaitMs = waitMs

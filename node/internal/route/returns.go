@@ -19,7 +19,7 @@ func (s *routedSession) Return(list []delivery.LeaseRef) {
 	s.mu.Lock()
 	for _, l := range list {
 		s.ledger.returnLease(leaseKey{l.Repo, l.Token})
-		to := &t.targets[s.partitionOf(l.Repo)]
+		to := t.targetOf(s.ns, l.Repo)
 		if to.hasLeader && to.local {
 			local = append(local, l)
 		} else if x := s.remotes[to.node]; to.hasLeader && x != nil && x.streamOpen {

@@ -10,12 +10,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
-	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	"github.com/waystation/waystation/internal/protocol/namespace"
-	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/node/internal/api"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
@@ -114,9 +112,5 @@ func (r *Router) Stop(ctx context.Context) error {
 
 // PartitionOf returns the partition of a repository, given by its plain name, in the namespace of ctx.
 func (r *Router) PartitionOf(ctx context.Context, repo string) repository.PartitionID {
-	return r.partitionOf(namespace.FromContext(ctx).ID, []byte(repo))
-}
-
-func (r *Router) partitionOf(ns namespace.ID, repo []byte) repository.PartitionID {
-	return actors.PartitionOf(partition.Seed(r.cfg.HashSeed, ns), r.cfg.Partitions, repo)
+	return r.table.Load().partitionOf(namespace.FromContext(ctx).ID, []byte(repo))
 }

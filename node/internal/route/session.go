@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/delivery"
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/node/internal/access"
@@ -86,8 +85,8 @@ func (r *Router) openRouted(ctx context.Context, cfg delivery.SessionConfig, lim
 func (s *routedSession) onTableChange() {
 	t := s.r.table.Load()
 	leading := map[string]bool{}
-	for i := range t.targets {
-		if to := &t.targets[i]; to.hasLeader && !to.local {
+	for _, to := range t.live() {
+		if to.hasLeader && !to.local {
 			leading[to.node] = true
 		}
 	}
@@ -257,8 +256,7 @@ func (s *routedSession) Pending() bool {
 	t := s.r.table.Load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range t.targets {
-		to := &t.targets[i]
+	for _, to := range t.live() {
 		if x := s.remotes[to.node]; !to.hasLeader || !to.local && (x == nil || !x.streamOpen) {
 			return true
 		}
@@ -329,10 +327,6 @@ func (s *routedSession) Close() {
 	if wasEnded {
 		s.cancel()
 	}
-}
-
-func (s *routedSession) partitionOf(repo string) repository.PartitionID {
-	return s.r.partitionOf(s.ns, []byte(repo))
 }
 
 // onRevoked ends a lease that its leader has revoked: it frees the lease's credit, drops its queued

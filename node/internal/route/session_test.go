@@ -66,7 +66,7 @@ func withHeldLease(t *testing.T, test func(*testing.T, *heldLease)) {
 	atEitherLeader(t, func(t *testing.T, c *stubCluster, _ *stubNode, repo string) {
 		s, subs := c.session(delivery.SessionConfig{Group: "g", Credit: 2})
 		defer s.Close()
-		x := subs[c.r.partitionOf(0, []byte(repo))]
+		x := subs[c.r.table.Load().partitionOf(0, []byte(repo))]
 		x.answer(0, true)
 		x.asks.expect(t, "asked", 2)
 		testkit.Equal(t, "held and pending while asking", []any{s.Held(), s.Pending()}, []any{2, true})
@@ -344,7 +344,7 @@ func TestListsOfASessionAreSplitByLeaderAndAnsweredWhole(t *testing.T) {
 	atEitherLeader(t, func(t *testing.T, c *stubCluster, _ *stubNode, repo string) {
 		s, subs := c.session(delivery.SessionConfig{})
 		defer s.Close()
-		p, leaderless := c.r.partitionOf(0, []byte(repo)), c.repos[2]
+		p, leaderless := c.r.table.Load().partitionOf(0, []byte(repo)), c.repos[2]
 		leader, other := subs[p], subs[1-p]
 		c.lead("a", "b", "")
 		first, second := deliveryOf(repo, 1), deliveryOf(repo, 2)

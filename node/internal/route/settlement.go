@@ -77,7 +77,7 @@ func (s *routedSession) Settle(list []delivery.Settlement, done func([]delivery.
 // routeSettlement queues a settlement for its partition's leader, or schedules a resend if that leader cannot be
 // reached. A settlement for the local session is appended to *local instead. The caller holds s.mu.
 func (s *routedSession) routeSettlement(t *leaderTable, x *pendingSettlement, local *[]*pendingSettlement) {
-	to := &t.targets[s.partitionOf(x.settlement.Repo)]
+	to := t.targetOf(s.ns, x.settlement.Repo)
 	x.sentTo = nil
 	if to.hasLeader && to.local {
 		x.sentTo = s.subSessions[0]
@@ -126,7 +126,7 @@ func (s *routedSession) resendSettlements() {
 // leader. The caller holds s.mu.
 func (s *routedSession) rerouteSettlements(t *leaderTable) (pending []*pendingSettlement) {
 	for _, x := range s.settlements {
-		to := &t.targets[s.partitionOf(x.settlement.Repo)]
+		to := t.targetOf(s.ns, x.settlement.Repo)
 		if x.sentTo != nil && (!to.hasLeader || to.local && !x.sentTo.isRemote() || x.sentTo.node.ID == to.node && x.sentTo.streamOpen) {
 			continue // it is at the leader, or no other leader is known
 		}

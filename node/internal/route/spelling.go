@@ -27,7 +27,7 @@ func (r *Router) Spelling(ctx context.Context, repo string) (repository.Spelling
 	if err == nil && spelling != repository.SpellingOpen {
 		return spelling, nil
 	}
-	leader, leaderErr := r.leaderOf(r.partitionOf(namespace.Default, []byte(repo)))
+	leader, leaderErr := r.leaderOf(r.table.Load().partitionOf(namespace.Default, []byte(repo)))
 	switch {
 	case leaderErr != nil:
 		return repository.SpellingOpen, leaderErr

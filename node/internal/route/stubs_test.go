@@ -27,6 +27,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/codec"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -46,7 +47,8 @@ type stubCluster struct {
 	wires   breakableConns
 
 	mu      sync.Mutex
-	leaders [3]string // empty: none
+	leaders []string // by id; empty: none
+	splits  int
 	others  []Node
 	lost    bool
 	level   uint32
@@ -57,8 +59,7 @@ func withStubs(t *testing.T, test func(*testing.T, *stubCluster)) {
 	t.Helper()
 	testkit.Bubble(t, func(t *testing.T) {
 		cfg := DefaultConfig()
-		cfg.Partitions = 3
-		c := &stubCluster{t: t, a: &stubNode{}, b: &stubNode{}, c: &stubNode{}, leaders: [3]string{"a", "b", "c"}, metrics: prometheus.NewRegistry()}
+		c := &stubCluster{t: t, a: &stubNode{}, b: &stubNode{}, c: &stubNode{}, leaders: []string{"a", "b", "c"}, metrics: prometheus.NewRegistry()}
 		c.others = []Node{{ID: "b", PeerAddr: "b:1", GRPCAddr: "b:2"}, {ID: "c", PeerAddr: "c:1", GRPCAddr: "c:2"}}
 		ports := map[string]*bufconn.Listener{"b:1": c.b.serve(t, cfg, "b"), "c:1": c.c.serve(t, cfg, "c")}
 		pool := peers.NewPool(nil, func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -77,7 +78,7 @@ func withStubs(t *testing.T, test func(*testing.T, *stubCluster)) {
 		}
 		defer c.r.Stop(context.Background())
 		for i := 0; slices.Contains(c.repos[:], ""); i++ {
-			c.repos[c.r.partitionOf(0, fmt.Append(nil, "r", i))] = fmt.Sprint("r", i)
+			c.repos[c.r.table.Load().partitionOf(0, fmt.Append(nil, "r", i))] = fmt.Sprint("r", i)
 		}
 		synctest.Wait()
 		test(t, c)
@@ -137,7 +138,13 @@ func (c *stubCluster) change(f func()) {
 	synctest.Wait()
 }
 
-func (c *stubCluster) lead(p0, p1, p2 string) { c.change(func() { c.leaders = [3]string{p0, p1, p2} }) }
+func (c *stubCluster) lead(p0, p1, p2 string) { c.change(func() { c.leaders = []string{p0, p1, p2} }) }
+
+func (c *stubCluster) Layout() partition.Layout {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return partition.Layout{Initial: 3, Splits: c.splits}
+}
 
 func (c *stubCluster) Leader(p repository.PartitionID) (Leader, bool) {
 	c.mu.Lock()
