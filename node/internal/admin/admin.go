@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/cluster/logclock"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -126,7 +127,7 @@ func New(c Config) (a *Admin, err error) {
 	a.Namespaces, a.Access = newNamespaces(a), &Access{a}
 	a.keys = keys.NewService(a.Access)
 	a.views = newMetaViews(c.Meta, a.Namespaces.lastOperation, c.Member.Allow)
-	a.broadcaster = &partitionBroadcaster{admin: a, partitions: c.Relay.Partitions(), unrecoverable: c.Unrecoverable}
+	a.broadcaster = &partitionBroadcaster{admin: a, unrecoverable: c.Unrecoverable}
 	a.ConsumerGroups, a.erasure = newGroups(a), a.newConfirmer()
 	if a.lastBackup, err = newLastBackup(a); err != nil {
 		return nil, err
@@ -138,10 +139,10 @@ func New(c Config) (a *Admin, err error) {
 // Attach completes the Admin. It must be called once, before the node serves or leads a partition.
 func (a *Admin) Attach(d *delivery.Service, q *query.Handler, r *route.Router, spellings *naming.Names) {
 	a.delivery, a.queries, a.router, a.spellings = d, q, r, spellings
-	a.listings = listing.New(a.Census, a, len(a.Relay.Partitions()))
+	a.listings = listing.New(a.Census, a, a.Relay.Layout)
 	a.flows = a.newFlowTracker()
 	a.listings.Flows = a.flows
-	a.demand = demand.New(d, a, len(a.Relay.Partitions()))
+	a.demand = demand.New(d, a, a.Relay.Layout)
 	a.groupControl = a.newGroupControl()
 	a.overview = a.newOverview()
 	a.Peer = &PeerService{a, a.listings, a.overview, a.demand, a.flows, a.groupControl, a.Copies.Service(), a.erasure, a.lastBackup}
@@ -196,6 +197,16 @@ type PeerService struct {
 // Leaders returns this node and every other node that leads a partition.
 func (a *Admin) Leaders() peers.Nodes { return a.Member.Leaders() }
 
+// ledPartition returns the partition that another node has named, if this node leads it. The other node may know another layout.
+func (a *Admin) ledPartition(id uint32) (p *actors.Partition, ok bool) {
+	if id >= uint32(a.Relay.Layout().End()) {
+		return nil, false
+	}
+	p = a.Relay.Partition(partition.ID(id))
+	_, ok = p.Leading()
+	return p, ok
+}
+
 // ReconcileInterval is how often the node calls Reconcile without being notified of a change.
 const ReconcileInterval = time.Second
 
@@ -208,7 +219,7 @@ func (a *Admin) Reconcile(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
 	v := a.Meta.View()
-	err := configurePartitions(ctx, a.Relay.Partitions(), a.Founder && v.Created(), &a.Settings.Seed, v.Cluster.FeatureLevel)
+	err := configurePartitions(ctx, a.Relay, a.Founder && v.Created(), &a.Settings.Seed, v.Cluster.FeatureLevel)
 	a.flagsCompared = a.flagsCompared || a.logIgnoredFlags()
 	if err == nil {
 		err = a.ConsumerGroups.reconcile(ctx)

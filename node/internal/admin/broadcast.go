@@ -17,6 +17,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
@@ -31,43 +32,44 @@ const (
 // partitionBroadcaster applies a group change or a producer fence to every partition of the
 // cluster. Each node applies it to the partitions that it leads. All these commands are idempotent.
 type partitionBroadcaster struct {
-	admin      *Admin
-	partitions []*actors.Partition
+	admin *Admin
 	// unrecoverable reports that no node can serve a partition before this node restarts. The
 	// restart applies all changes that the partition has missed.
 	unrecoverable func(*actors.Partition) bool
 }
 
-// broadcast returns once every partition has applied q, except the unrecoverable ones.
+// broadcast returns once every partition has applied q, except the unrecoverable ones. If a partition is
+// split meanwhile, either it has applied q before its seal, or both children must apply q.
 func (b *partitionBroadcaster) broadcast(ctx context.Context, q *peerv1.SpreadRequest) error {
-	done := map[uint32]bool{}
+	relay := b.admin.Relay
+	done := partition.NewCoverage(relay.Layout())
 	for {
-		for _, p := range b.partitions {
+		for _, p := range relay.Partitions() {
 			if b.unrecoverable(p) {
-				done[uint32(p.ID())] = true
+				done.Add(uint32(p.ID()))
 			}
 		}
 		err := b.attempt(ctx, q, done)
-		if len(done) == len(b.partitions) {
+		layout := relay.Layout()
+		missing := len(done.Missing(layout))
+		if missing == 0 {
 			return nil
 		}
 		if !cadence.Sleep(ctx, broadcastRetryDelay) {
-			return fmt.Errorf("%d of %d partitions did not apply the change: %w", len(b.partitions)-len(done), len(b.partitions), errors.Join(ctx.Err(), err))
+			return fmt.Errorf("%d of %d partitions did not apply the change: %w", missing, layout.Count(), errors.Join(ctx.Err(), err))
 		}
 	}
 }
 
 // attempt sends q to the leaders of the partitions that are not done yet, and adds the successful
 // partitions to done.
-func (b *partitionBroadcaster) attempt(ctx context.Context, q *peerv1.SpreadRequest, done map[uint32]bool) error {
+func (b *partitionBroadcaster) attempt(ctx context.Context, q *peerv1.SpreadRequest, done *partition.Coverage) error {
 	ctx, cancel := context.WithTimeout(ctx, broadcastTimeout)
 	defer cancel()
 	leaders := b.pendingLeaders(done)
 	answers, failures := peers.Ask(ctx, leaders, peerv1.PeerClient.Spread, b.applyLocal, q)
 	for _, a := range answers {
-		for _, p := range a.GetDone() {
-			done[p] = true
-		}
+		done.Add(a.GetDone()...)
 	}
 	var errs []error
 	for n, err := range failures {
@@ -81,16 +83,13 @@ func (b *partitionBroadcaster) attempt(ctx context.Context, q *peerv1.SpreadRequ
 	return errors.Join(errs...)
 }
 
-func (b *partitionBroadcaster) pendingLeaders(done map[uint32]bool) peers.Nodes {
+func (b *partitionBroadcaster) pendingLeaders(done *partition.Coverage) peers.Nodes {
 	var ids []identity.NodeID
 	self := b.admin.Member.Self().ID
-	for _, p := range b.partitions {
-		if done[uint32(p.ID())] {
-			continue
-		}
-		if _, leads := p.Leading(); leads {
+	for _, p := range done.Missing(b.admin.Relay.Layout()) {
+		if _, leads := b.admin.Relay.Partition(p).Leading(); leads {
 			ids = append(ids, self)
-		} else if n, ok := b.admin.Member.Leader(uint16(p.ID())); ok && n != self {
+		} else if n, ok := b.admin.Member.Leader(uint16(p)); ok && n != self {
 			ids = append(ids, n)
 		}
 	}
@@ -103,7 +102,7 @@ func (b *partitionBroadcaster) applyLocal(ctx context.Context, q *peerv1.SpreadR
 	out := &peerv1.SpreadResponse{}
 	var err error
 	if level := q.GetFeatureLevel(); level != 0 {
-		out.Done, err = raiseAndList(ctx, b.partitions, level)
+		out.Done, err = raiseAndList(ctx, b.admin.Relay.Partitions(), level)
 	} else {
 		out.Done, err = b.proposeInLed(ctx, q)
 	}
@@ -134,7 +133,7 @@ func (b *partitionBroadcaster) proposeInLed(ctx context.Context, q *peerv1.Sprea
 	if q.GetDroppedGroup() != 0 {
 		apply = applyDropCommand
 	}
-	led := slices.DeleteFunc(slices.Clone(b.partitions), func(p *actors.Partition) bool { _, leads := p.Leading(); return !leads })
+	led := slices.DeleteFunc(slices.Clone(b.admin.Relay.Partitions()), func(p *actors.Partition) bool { _, leads := p.Leading(); return !leads })
 	errs := parallel.Each(led, func(p *actors.Partition) (err error) {
 		if len(q.GetCatalog().GetNamespaces()) > 0 {
 			err = b.admin.prepareForNamespaces(ctx, p)

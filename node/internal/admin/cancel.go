@@ -113,7 +113,7 @@ func (a *Admin) withdrawLocally(ctx context.Context, q *peerv1.CancelRequest) (*
 			return nil, err
 		}
 	}
-	if level, what := w.feature(); levelOf(a.Relay.Partitions()[a.Relay.PartitionOf(q.GetRepo())]) < level {
+	if level, what := w.feature(); levelOf(a.Relay.Partition(a.Relay.PartitionOf(q.GetRepo()))) < level {
 		seq, stored, err := a.queries.Find(ctx, repo, name)
 		if err != nil {
 			return nil, err

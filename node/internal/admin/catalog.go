@@ -132,12 +132,12 @@ func (a *Admin) prepareForNamespaces(ctx context.Context, p *actors.Partition) e
 		if err := a.MarkFolder(level); err != nil {
 			return err
 		}
-		if err := configurePartitions(ctx, a.Relay.Partitions(), a.Founder, &a.Settings.Seed, level); err != nil {
+		if err := configurePartitions(ctx, a.Relay, a.Founder, &a.Settings.Seed, level); err != nil {
 			return err
 		}
 		if err := raisePartitionLevels(ctx, []*actors.Partition{p}, uint64(level)); err != nil || ready() {
 			return err
 		}
 	}
-	return fmt.Errorf("partition %d is not at feature level %d yet", p.ID(), meta.FeatureManaged)
+	return fmt.Errorf("partition %d is not at feature level %d yet", a.Relay.Layout().Number(p.ID()), meta.FeatureManaged)
 }

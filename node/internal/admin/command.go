@@ -17,7 +17,7 @@ const commandRetryDelay = 20 * time.Millisecond
 var errVoided = errors.New("proposed in another term")
 
 // applyCommand proposes the command that add builds, and waits until the partition has applied it.
-// It retries until ctx ends, so the command must be idempotent.
+// It retries until ctx ends or the partition is sealed, so the command must be idempotent.
 func applyCommand(ctx context.Context, p *actors.Partition, add func(*repository.EntryBuilder)) error {
 	return applyThrough(ctx, p, p.Command, add)
 }
@@ -40,13 +40,13 @@ func applyThrough(ctx context.Context, p *actors.Partition, queue commandQueue, 
 				done(err)
 			})
 		})
-		switch {
+		switch _, sealed := p.Sealed(); {
 		case err == nil:
 			return nil
-		case errors.Is(err, ctx.Err()):
-			return fmt.Errorf("command to partition %d: %w", p.ID(), err)
+		case sealed || errors.Is(err, ctx.Err()):
+			return fmt.Errorf("command to raft group %d: %w", p.Group(), err)
 		case !cadence.Sleep(ctx, commandRetryDelay):
-			return fmt.Errorf("command to partition %d: %w", p.ID(), errors.Join(ctx.Err(), err))
+			return fmt.Errorf("command to raft group %d: %w", p.Group(), errors.Join(ctx.Err(), err))
 		}
 	}
 }

@@ -50,9 +50,7 @@ func (a *Admin) Describe(ctx context.Context) *waystationv1.DescribeClusterRespo
 	}
 	out.Events = mergeEvents(reports)
 	out.Moving = describeRaftGroup(0, meta.MetaGroup, view, reports, nil).GetMoving()
-	for _, p := range a.Relay.Partitions() {
-		out.Partitions = append(out.Partitions, describeRaftGroup(uint32(p.ID()), p.Group(), view, reports, nodes))
-	}
+	out.Partitions = describePartitions(a.Relay.Layout(), view, reports, nodes)
 	if out.PreferredZones = view.Zones().Preferred; len(zones.Names(view.Members())) > 0 {
 		s := zones.NewSurvey(view, reports, a.Settings.Replication)
 		out.Zones, out.ZoneSurvival = s.Zones(), s.Verdict()
@@ -88,6 +86,18 @@ func describeDisk(r *peerv1.ReportResponse) *waystationv1.NodeDisk {
 		return nil
 	}
 	return &waystationv1.NodeDisk{FreeBytes: uint64(r.GetDiskFreeBytes()), SizeBytes: r.GetDiskSizeBytes(), ReserveBytes: r.GetDiskReserveBytes()}
+}
+
+// describePartitions returns one element for each number, because clients index the list by a hash. A partition with two numbers is
+// listed twice, but counts only once in the nodes' totals.
+func describePartitions(l partition.Layout, view *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, nodes map[identity.NodeID]*waystationv1.Node) (list []*waystationv1.Partition) {
+	for id := range l.Live() {
+		d := describeRaftGroup(uint32(l.Number(id)), meta.RaftGroupOf(id), view, reports, nodes)
+		for range l.Numbers() / l.Divisor(id) {
+			list = append(list, d)
+		}
+	}
+	return list
 }
 
 func describeRaftGroup(id uint32, g storage.RaftGroupID, view *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, nodes map[identity.NodeID]*waystationv1.Node) *waystationv1.Partition {

@@ -13,11 +13,7 @@ import (
 
 // exchangeDiskUsage runs the node's part in enforcing the namespaces' disk limits, until ctx ends.
 func (a *Admin) exchangeDiskUsage(ctx context.Context) {
-	var partitions []disklimit.Partition
-	for _, p := range a.Relay.Partitions() {
-		partitions = append(partitions, p)
-	}
-	exchange := disklimit.NewExchange(partitions, a.fetchStoredBytes)
+	exchange := disklimit.NewExchange(a.Relay.Layout, func(id repository.PartitionID) disklimit.Partition { return a.Relay.Partition(id) }, a.fetchStoredBytes)
 	for cadence.Next(ctx, disklimit.Interval, nil) {
 		if err := exchange.Round(ctx); err != nil { // usual while a leader changes
 			a.Logger.Debug("the namespaces' disk usage is not up to date", "error", err)
@@ -36,12 +32,8 @@ func (a *Admin) fetchStoredBytes(ctx context.Context, q *peerv1.StoredBytesReque
 
 // StoredBytes implements peerv1.PeerServer.
 func (s *PeerService) StoredBytes(_ context.Context, q *peerv1.StoredBytesRequest) (*peerv1.StoredBytesResponse, error) {
-	partitions := s.admin.Relay.Partitions()
-	if uint64(q.GetPartition()) >= uint64(len(partitions)) {
-		return nil, api.GRPCError(refuse.Invalid("partition", "does not exist"))
-	}
-	p := partitions[q.GetPartition()]
-	if _, ok := p.Leading(); !ok {
+	p, ok := s.admin.ledPartition(q.GetPartition())
+	if !ok {
 		return nil, api.GRPCError(refuse.NotLeader)
 	}
 	resp, err := disklimit.Report(p, q.GetKnownIndex())

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -114,11 +115,14 @@ func adviseForgotten(err error) error {
 
 func (a *Admin) newConfirmer() *confirmer {
 	return &confirmer{
-		Self: a.Self, Partitions: len(a.Relay.Partitions()),
+		Self:  a.Self,
 		Nodes: func() []meta.Node { return a.Meta.View().Nodes },
 		Peer:  a.Member.Client,
 		Scrubbed: func(p uint16, index uint64) error {
-			return a.Engine.ConfirmScrub(meta.RaftGroupOf(p), index, a.Relay.Partitions()[p])
+			if partition.ID(p) >= a.Relay.Layout().End() {
+				return errors.New("it does not know yet that the partition was split")
+			}
+			return a.Engine.ConfirmScrub(meta.RaftGroupOf(p), index, a.Relay.Partition(partition.ID(p)))
 		},
 		Unsearched: a.Unsearched,
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -31,8 +32,7 @@ const (
 // rewrites its files (package cluster, scrub.go). The confirmer asks every node, because any node may once have had a replica of the
 // partition. The confirmer stores nothing, so any node can repeat the request.
 type confirmer struct {
-	Self       identity.NodeID
-	Partitions int
+	Self identity.NodeID
 	// Nodes returns the nodes that meta knows, including removed ones.
 	Nodes func() []meta.Node
 	// Peer returns a client for another node.
@@ -46,7 +46,7 @@ type confirmer struct {
 
 // ConfirmScrub implements peerv1.PeerServer.
 func (c *confirmer) ConfirmScrub(_ context.Context, q *peerv1.ConfirmScrubRequest) (*peerv1.ConfirmScrubResponse, error) {
-	if int64(q.GetPartition()) >= int64(c.Partitions) || q.GetIndex() == 0 {
+	if q.GetPartition() >= 2*partition.MaxCount || q.GetIndex() == 0 {
 		return nil, status.Errorf(codes.InvalidArgument, "there is no entry %d of partition %d", q.GetIndex(), q.GetPartition())
 	}
 	resp := &peerv1.ConfirmScrubResponse{Confirmed: true, Unsearched: c.Unsearched()}
@@ -64,11 +64,11 @@ func (c *confirmer) ConfirmScrub(_ context.Context, q *peerv1.ConfirmScrubReques
 // Collect asks each member at least once, and then until it confirms that a partition's erases up to
 // the entry index have left its files. It stops asking after wait, or when ctx ends. The result has
 // no sequence.
-func (c *confirmer) Collect(ctx context.Context, partition uint16, index uint64, wait time.Duration) *waystationv1.ErasePacketResponse {
+func (c *confirmer) Collect(ctx context.Context, p uint16, index uint64, wait time.Duration) *waystationv1.ErasePacketResponse {
 	known := c.Nodes()
 	members := slices.DeleteFunc(slices.Clone(known), func(n meta.Node) bool { return n.State == meta.NodeRemoved })
 	slices.SortStableFunc(members, func(a, b meta.Node) int { return strings.Compare(a.Name, b.Name) })
-	q, deadline := &peerv1.ConfirmScrubRequest{Partition: uint32(partition), Index: index}, time.Now().Add(wait)
+	q, deadline := &peerv1.ConfirmScrubRequest{Partition: uint32(p), Index: index}, time.Now().Add(wait)
 	answers := parallel.Each(members, func(n meta.Node) *peerv1.ConfirmScrubResponse { return c.await(ctx, n.ID, q, deadline) })
 
 	resp := &waystationv1.ErasePacketResponse{}

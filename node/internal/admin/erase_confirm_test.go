@@ -36,7 +36,7 @@ func newConfirmers() []*confirmer {
 	all := make([]*confirmer, len(nodes))
 	for i := range 3 {
 		all[i] = &confirmer{
-			Self: nodes[i].ID, Partitions: 2, Nodes: func() []meta.Node { return nodes },
+			Self: nodes[i].ID, Nodes: func() []meta.Node { return nodes },
 			Scrubbed: func(uint16, uint64) error { return nil }, Unsearched: func() []string { return nil },
 			Peer: func(n identity.NodeID) (peerv1.PeerClient, error) {
 				if all[n[0]] == nil {
@@ -96,7 +96,7 @@ func TestEraseIsConfirmedByEveryMember(t *testing.T) {
 }
 
 func TestNoEntryIsNeverConfirmed(t *testing.T) {
-	for _, q := range []*peerv1.ConfirmScrubRequest{{Partition: 2, Index: 1}, {Partition: 1 << 16, Index: 1}, {Partition: 1}} {
+	for _, q := range []*peerv1.ConfirmScrubRequest{{Partition: 2048, Index: 1}, {Partition: 1 << 16, Index: 1}, {Partition: 1}} {
 		if _, err := newConfirmers()[0].ConfirmScrub(t.Context(), q); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("%v: %v", q, err)
 		}

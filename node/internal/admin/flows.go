@@ -17,7 +17,7 @@ import (
 
 func (a *Admin) newFlowTracker() *flow.Tracker {
 	return flow.New(flow.Config{
-		Partitions: len(a.Relay.Partitions()), Leaders: a.Member.Leaders, Others: a.Member.OthersRunning, Group: a.flowGroup,
+		Layout: a.Relay.Layout, Leaders: a.Member.Leaders, Others: a.Member.OthersRunning, Group: a.flowGroup,
 		Sample: delivery.NewFlowSampler(a.delivery).Sample, Disk: a.Disk, Dir: a.Settings.DataDir, WallClock: a.WallClock, Logger: a.Logger,
 	})
 }

@@ -13,6 +13,7 @@ import (
 func (a *Admin) newGroupControl() *groupcontrol.Control {
 	c := groupcontrol.Config{
 		Cluster: a.Member.Membership().Cluster.String(), CallLeader: a.router.CallLeader, Group: a.GroupID, NowMs: a.Clock.NowMs,
+		Layout: a.Relay.Layout, Partition: func(id repository.PartitionID) groupcontrol.Partition { return a.Relay.Partition(id) },
 		FeatureLevel: func() uint32 { return a.Meta.View().Cluster.FeatureLevel },
 		RequireLevel: a.requireLevel, Repository: a.locateRepository,
 		CheckSupport: func(level uint32, what string) error { return checkSupport(a.Meta.View(), level, what) },
@@ -20,9 +21,6 @@ func (a *Admin) newGroupControl() *groupcontrol.Control {
 			r, _ := a.flows.Rates(id)
 			return r.Stable.Done + r.Variant.Done
 		},
-	}
-	for _, p := range a.Relay.Partitions() {
-		c.Partitions = append(c.Partitions, p)
 	}
 	return groupcontrol.New(c)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/member"
@@ -91,24 +92,19 @@ func (r *Namespaces) countStored(ctx context.Context, id namespace.ID, out *ways
 	q := &peerv1.CountNamespaceRequest{Namespace: uint32(id)}
 	responses, _ := peers.Ask(ctx, r.admin.Member.Leaders(), peerv1.PeerClient.CountNamespace, r.admin.Peer.CountNamespace, q)
 	var cluster repository.Limits
-	counted := map[uint32]bool{} // two nodes answer for a partition whose leadership moves
+	counted := partition.NewCoverage(r.admin.Relay.Layout()) // two nodes answer for a partition whose leadership moves
 	for _, resp := range responses {
 		if c := (repository.NamespaceConfig{}); c.Decode(resp.GetClusterLimits()) == nil {
 			cluster = c.Limits
 		}
 		for _, x := range resp.GetPartitions() {
-			if !counted[x.GetPartition()] {
-				counted[x.GetPartition()] = true
+			if counted.AddOnce(x.GetPartition()) {
 				out.Packets, out.Bytes = out.Packets+x.GetPackets(), out.Bytes+x.GetBytes()+x.GetDeadBytes()
 				out.DeadBytes += x.GetDeadBytes()
 			}
 		}
 	}
-	for p := range uint32(len(r.admin.Relay.Partitions())) {
-		if !counted[p] {
-			out.Unanswered = append(out.Unanswered, p)
-		}
-	}
+	out.Unanswered = counted.MissingNumbers(r.admin.Relay.Layout())
 	return cluster
 }
 

@@ -79,10 +79,10 @@ func (r *nodeRemoval) run(ctx context.Context) error {
 // removalBlocker describes a raft group that has no leader, or that would lose its majority if the
 // given node were removed. It returns "" if there is none.
 func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse, gone identity.NodeID) string {
-	for g := meta.MetaGroup; g <= meta.RaftGroupOf(v.Cluster.Partitions-1); g++ {
+	for _, g := range v.Cluster.LiveGroups() {
 		leads := member.LeaderReport(reports, g)
 		if leads == nil {
-			return meta.RaftGroupName(g) + " has no leader"
+			return v.Cluster.RaftGroupName(g) + " has no leader"
 		}
 		all, stay, counts := len(leads.GetVoters()), 0, false
 		for _, r := range leads.GetVoters() {
@@ -95,7 +95,7 @@ func removalBlocker(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResp
 			}
 		}
 		if counts && stay <= all/2 {
-			return fmt.Sprintf("%s counts on it: of %d voters, %d would be left", meta.RaftGroupName(g), all, stay)
+			return fmt.Sprintf("%s counts on it: of %d voters, %d would be left", v.Cluster.RaftGroupName(g), all, stay)
 		}
 	}
 	return ""

@@ -2,15 +2,12 @@ package admin
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -22,11 +19,11 @@ import (
 const scheduleReadTimeout = 2 * time.Second
 
 func (a *Admin) newScheduleRunner() (*scheduler.Runner, error) {
-	c := scheduler.RunnerConfig{View: a.Meta.View, HandOver: a.Calls.HandOverSchedule, NowMs: a.Clock.NowMs, NamespaceName: a.NamespaceName, Logger: a.Logger}
-	for _, p := range a.Relay.Partitions() {
-		c.Partitions = append(c.Partitions, p)
-	}
-	return scheduler.NewRunner(c, a.Registerer)
+	return scheduler.NewRunner(scheduler.RunnerConfig{
+		Layout: a.Relay.Layout, Partition: func(id repository.PartitionID) scheduler.Partition { return a.Relay.Partition(id) },
+		View: a.Meta.View, HandOver: a.Calls.HandOverSchedule, Fence: scheduleHost{a}.Fence, LastTimes: scheduleHost{a}.LastTimes,
+		NowMs: a.Clock.NowMs, NamespaceName: a.NamespaceName, Logger: a.Logger,
+	}, a.Registerer)
 }
 
 // scheduleHost implements scheduler.Cluster.
@@ -88,25 +85,9 @@ func (h scheduleHost) NowMs() int64 { return h.admin.Clock.NowMs() }
 
 // LastTimes implements scheduler.Cluster.
 func (h scheduleHost) LastTimes(ctx context.Context, list []*meta.Schedule) map[uint64]repository.ScheduleTime {
-	requests := map[uint16]*peerv1.LastTimesRequest{}
-	for _, s := range list {
-		p := s.Partition
-		if s.Moving {
-			p = s.From
-		}
-		if requests[p] == nil {
-			requests[p] = &peerv1.LastTimesRequest{Partition: uint32(p)}
-		}
-		requests[p].Ids = append(requests[p].Ids, s.ID)
-	}
 	ctx, cancel := context.WithTimeout(ctx, scheduleReadTimeout)
 	defer cancel()
-	times := map[uint64]repository.ScheduleTime{}
-	answers := parallel.Each(slices.Collect(maps.Values(requests)), func(q *peerv1.LastTimesRequest) []*peerv1.ScheduleTime { return h.askLeader(ctx, q) })
-	for _, t := range slices.Concat(answers...) {
-		times[t.GetId()] = repository.ScheduleTime{AtMs: t.GetAtMs(), Local: t.GetLocal()}
-	}
-	return times
+	return scheduler.CollectTimes(h.admin.Relay.Layout(), list, func(q *peerv1.LastTimesRequest) []*peerv1.ScheduleTime { return h.askLeader(ctx, q) })
 }
 
 // askLeader returns nil if the partition's leader does not answer.
@@ -123,14 +104,16 @@ func (h scheduleHost) askLeader(ctx context.Context, q *peerv1.LastTimesRequest)
 }
 
 // LastTimes implements peerv1.PeerServer.
-func (s *PeerService) LastTimes(_ context.Context, q *peerv1.LastTimesRequest) (*peerv1.LastTimesResponse, error) {
-	partitions, resp := s.admin.Relay.Partitions(), &peerv1.LastTimesResponse{}
-	if int(q.GetPartition()) >= len(partitions) {
+func (s *PeerService) LastTimes(ctx context.Context, q *peerv1.LastTimesRequest) (*peerv1.LastTimesResponse, error) {
+	resp := &peerv1.LastTimesResponse{}
+	p, leads := s.admin.ledPartition(q.GetPartition())
+	if !leads {
 		return resp, nil
 	}
-	p := partitions[q.GetPartition()]
-	if _, leads := p.Leading(); !leads {
-		return resp, nil
+	if _, isHeir := s.admin.Relay.Layout().Parent(p.ID()); isHeir { // the time may be handed over, so a deposed leader must not answer
+		if err := cadence.Await(ctx, p.Barrier); err != nil {
+			return nil, err
+		}
 	}
 	err := p.View(func(m *repository.View) error {
 		for _, id := range q.GetIds() {

@@ -17,12 +17,14 @@ import (
 // that have none yet, as can happen after an interrupted start. The settings are copied from a
 // partition that has them; failing that, the node that created the cluster takes them from its
 // flags.
-func configurePartitions(ctx context.Context, partitions []*actors.Partition, founder bool, seed *config.Seed, level uint32) error {
-	settings, known := partitionSettings(seed, len(partitions), level), founder
+func configurePartitions(ctx context.Context, relay *actors.Relay, founder bool, seed *config.Seed, level uint32) error {
+	layout := relay.Layout()
+	settings, known := partitionSettings(seed, 1, level), founder // with the whole cluster's RetentionBytes
 	var unconfigured []*actors.Partition
-	for _, p := range partitions {
+	for _, p := range relay.Partitions() {
 		if have := settingsIn(p); have.Version != 0 {
 			settings, known = have, true
+			settings.RetentionBytes *= uint64(layout.Divisor(p.ID()))
 		} else if _, leads := p.Leading(); leads {
 			unconfigured = append(unconfigured, p)
 		}
@@ -31,7 +33,9 @@ func configurePartitions(ctx context.Context, partitions []*actors.Partition, fo
 		return nil
 	}
 	errs := parallel.Each(unconfigured, func(p *actors.Partition) error {
-		return applyCommand(ctx, p, func(b *repository.EntryBuilder) { b.AddConfigure(&settings) })
+		own := settings
+		own.RetentionBytes /= uint64(layout.Divisor(p.ID()))
+		return applyCommand(ctx, p, func(b *repository.EntryBuilder) { b.AddConfigure(&own) })
 	})
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("set up partitions: %w", err)
@@ -44,13 +48,14 @@ func settingsIn(p *actors.Partition) repository.Config {
 	return repository.Read(p, (*repository.View).Config)
 }
 
-func partitionSettings(s *config.Seed, partitions int, level uint32) repository.Config {
+// partitionSettings returns the settings of a partition that owns 1/divisor of all hashes.
+func partitionSettings(s *config.Seed, divisor int, level uint32) repository.Config {
 	c := repository.DefaultConfig()
 	c.Version, c.FeatureLevel = 1, uint64(level)
 	c.DedupWindowMs, c.RetentionMs = ms(s.DedupWindow), ms(s.Retention)
 	c.DeadRetentionMs, c.ProducerIdleMs, c.ResultTTLMs = ms(s.DeadRetention), ms(s.ProducerIdle), ms(s.ResultRetention)
 	c.BacklogPackets, c.BacklogBytes = uint64(s.BacklogPackets), uint64(s.BacklogBytes)
-	c.RetentionBytes = uint64(s.RetentionBytes) / uint64(partitions) // repositories spread evenly over them
+	c.RetentionBytes = uint64(s.RetentionBytes) / uint64(divisor) // repositories spread evenly over the hashes
 	return c
 }
 
@@ -68,16 +73,18 @@ func ms(d time.Duration) uint64 { return uint64(d.Milliseconds()) }
 // logIgnoredFlags logs each given flag that differs from the value that the cluster was created
 // with. It returns false while no partition on this node has the cluster's settings.
 func (a *Admin) logIgnoredFlags() bool {
-	partitions := a.Relay.Partitions()
-	for _, p := range partitions {
+	layout := a.Relay.Layout()
+	for _, p := range a.Relay.Partitions() {
 		have := settingsIn(p)
 		if have.Version == 0 {
 			continue
 		}
-		for _, f := range fixedFlags(&a.Settings.Seed, &have, len(partitions)) {
+		for _, f := range fixedFlags(&a.Settings.Seed, &have, layout.Divisor(p.ID())) {
 			a.logIfIgnored(f)
 		}
-		a.logIfIgnored(fixedFlag{"partitions", a.Settings.Partitions, len(partitions)})
+		if a.Settings.Partitions != layout.Initial { // an operator need not change the flag after a doubling
+			a.logIfIgnored(fixedFlag{"partitions", a.Settings.Partitions, layout.Count()})
+		}
 		return true
 	}
 	return false
@@ -96,12 +103,12 @@ type fixedFlag struct {
 	given, inForce any
 }
 
-func fixedFlags(seed *config.Seed, have *repository.Config, partitions int) []fixedFlag {
-	want := partitionSettings(seed, partitions, 0)
+func fixedFlags(seed *config.Seed, have *repository.Config, divisor int) []fixedFlag {
+	want := partitionSettings(seed, divisor, 0)
 	duration := func(ms uint64) string { return (time.Duration(ms) * time.Millisecond).String() }
 	// The partitions' shares were rounded down.
 	total := func(share uint64) string {
-		return ((config.Bytes(share)*config.Bytes(partitions) + config.KiB - 1) / config.KiB * config.KiB).String()
+		return ((config.Bytes(share)*config.Bytes(divisor) + config.KiB - 1) / config.KiB * config.KiB).String()
 	}
 	return []fixedFlag{
 		{"dedup-window", duration(want.DedupWindowMs), duration(have.DedupWindowMs)},

@@ -27,7 +27,7 @@ const (
 // majority of its voters has disk space, and a share of them while a replica has to catch up from a
 // snapshot.
 type admissionControl struct {
-	partitions []*actors.Partition
+	partitions func() []*actors.Partition
 	// voters returns the nodes that hold a raft group's voters.
 	voters func(g storage.RaftGroupID) []identity.NodeID
 	// headroom returns the bytes that a node may write before it reaches its disk reserve (negative
@@ -41,7 +41,7 @@ type admissionControl struct {
 }
 
 func (a *admissionControl) update() {
-	for _, p := range a.partitions {
+	for _, p := range a.partitions() {
 		p.RefusePacketsWhile(a.refusalFor(p.Group()))
 	}
 }
@@ -77,7 +77,7 @@ func (a *admissionControl) votersLowOnDisk(g storage.RaftGroupID) (names []strin
 
 // mostBackloggedGroup returns the consumer group with the most unsettled packets in a partition.
 func (a *admissionControl) mostBackloggedGroup(g storage.RaftGroupID) string {
-	for _, p := range a.partitions {
+	for _, p := range a.partitions() {
 		if p.Group() == g {
 			return p.MostBackloggedGroup()
 		}
@@ -115,8 +115,8 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	if h.LogPressure != nil {
 		pressure = func(storage.RaftGroupID) float64 { return h.LogPressure() }
 	}
-	n.admission = &admissionControl{partitions: n.relay.Partitions(), voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
-	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions(), n.disk.free.Load, n.logger)
+	n.admission = &admissionControl{partitions: n.relay.Partitions, voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
+	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions, n.disk.free.Load, n.logger)
 	spill.pace = n.engine.PaceBackground
 	n.reclaimer.Store(spill)
 	n.disk.reclaimSpace = func() { n.engine.ReclaimSpace(); spill.trigger() }

@@ -41,7 +41,8 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	// Below this level, the node must be able to return to a version that does not know detached entries.
 	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= meta.FeatureCombined }
 	c.Zone, c.ReplicaDiskFull, c.ReserveForSnapshot = n.member.ZoneOfReplica, n.member.ReplicaDiskFull, n.disk.reserveForSnapshot
-	in.resources.configureEngine(&c, int(b.Partitions)+1)
+	c.PartitionNumber = func(g storage.RaftGroupID) int { return n.meta.View().Cluster.PartitionNumber(g) }
+	in.resources.configureEngine(&c, int(b.Partitions)+int(n.meta.View().Cluster.Splits)+1)
 	in.hooks.configureEngine(&c)
 	if n.engine, err = cluster.Open(c); err != nil {
 		return err
@@ -106,7 +107,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
-	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
+	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName, func(id repository.PartitionID) int { return n.relay.Layout().Number(id) })
 	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
 	c.QuorumRoundTrip, c.SpillPressure = n.member.QuorumRoundTrip, n.engine.SpillPressure
 	in.resources.configureRelay(&c, &n.cfg.Limits)
@@ -180,7 +181,7 @@ func (n *node) namespaceName(id namespace.ID) string {
 // startRouter creates the router, which forwards API requests to the partitions' leaders.
 func (n *node) startRouter(b *member.Membership, in *instance) (err error) {
 	c := route.DefaultConfig()
-	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, wireLimits(&n.cfg.Limits)
+	c.HashSeed, c.Limits = b.HashSeed, wireLimits(&n.cfg.Limits)
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.Namespaces, c.Gate = n.admin.Namespaces, n.security.gate
 	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)

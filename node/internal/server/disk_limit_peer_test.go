@@ -17,6 +17,6 @@ func TestStoredBytesComeFromTheLeader(t *testing.T) {
 		leader, follower := nodes[0], nodes[1]
 		testkit.Equal(t, "the leader's report has an index", testkit.Must(ask(follower, leader, 0)).GetIndex() > 0, true)
 		wantStatus(t, testkit.ErrorOf(ask(leader, follower, 0)), codes.Unavailable, "")
-		wantStatus(t, testkit.ErrorOf(ask(follower, leader, 3)), codes.InvalidArgument, "does not exist")
+		wantStatus(t, testkit.ErrorOf(ask(follower, leader, 3)), codes.Unavailable, "") // the caller may know of a split first
 	})
 }

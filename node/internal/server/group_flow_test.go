@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/protocol/apikey"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -231,7 +232,7 @@ func recordNightlyJob(disk vfs.FS, dir string, d time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	flow.New(flow.Config{
-		Partitions: 1, Disk: disk, Dir: dir, WallClock: time.Now, Logger: noLog(),
+		Layout: func() partition.Layout { return partition.Layout{Initial: 1} }, Disk: disk, Dir: dir, WallClock: time.Now, Logger: noLog(),
 		Leaders: func() peers.Nodes { return peers.Nodes{IDs: []identity.NodeID{self}, Self: self} },
 		Others:  func() peers.Nodes { return peers.Nodes{} },
 		Group:   func(repository.GroupID) flow.Group { return flow.Group{Name: "ci"} },

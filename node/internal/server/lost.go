@@ -33,6 +33,7 @@ func (n *node) saveLostPackets(g storage.RaftGroupID) error {
 		return err
 	}
 	x := &lostPacketWriter{log: n.stores.log, group: g, missing: missing, cluster: n.member.Membership().Cluster.String(), names: n.namespaceName}
+	x.numbering = n.meta.View().Cluster
 	dir := filepath.Join(n.cfg.DataDir, lostDir)
 	before, err := filepath.Glob(filepath.Join(escapeGlob(dir), x.filePrefix()+".*"))
 	if _, done := n.savedLostFiles.Load(x.filePrefix()); err != nil || done {

@@ -33,6 +33,8 @@ type lostPacketWriter struct {
 	missing *cluster.DivergenceError
 	cluster string
 	names   namespace.Names
+	// numbering translates the raft group into the number that users know.
+	numbering meta.Cluster
 
 	unconfirmedFromMs int64 // see unconfirmedFrom
 
@@ -49,12 +51,13 @@ type entryReader interface {
 }
 
 func (lw *lostPacketWriter) groupLabel() string {
-	return raftGroupNames([]storage.RaftGroupID{lw.group})
+	return raftGroupNames(&lw.numbering, []storage.RaftGroupID{lw.group})
 }
 
-// filePrefix returns the start of the file's name.
+// filePrefix returns the start of the file's name. It has the partition's id, because a doubling changes the number, and the file must be found again.
 func (lw *lostPacketWriter) filePrefix() string {
-	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(lw.groupLabel(), " ", "-"), lw.missing.From, lw.missing.Last)
+	byID := raftGroupNames(&meta.Cluster{}, []storage.RaftGroupID{lw.group})
+	return fmt.Sprintf("%s.entries-%d-%d", strings.ReplaceAll(byID, " ", "-"), lw.missing.From, lw.missing.Last)
 }
 
 // save writes a temporary file and renames it, so that the final file is always complete.

@@ -188,7 +188,7 @@ func (n *node) reportDamage(d storage.Damage) {
 
 // stateMachine returns the state machine of a partition's raft group.
 func (n *node) stateMachine(g storage.RaftGroupID) cluster.StateMachine {
-	return n.relay.Partitions()[g-1]
+	return n.relay.Partition(meta.PartitionOf(g))
 }
 
 var (

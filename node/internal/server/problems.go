@@ -39,7 +39,7 @@ func (n *node) quarantineProblem() string {
 	if len(groups) == 0 {
 		return ""
 	}
-	text := "quarantined: " + raftGroupNames(groups)
+	text := "quarantined: " + raftGroupNames(&n.meta.View().Cluster, groups)
 	if slices.ContainsFunc(n.relay.Partitions(), n.unrecoverable) {
 		text += "; no other copy: see recover"
 	}

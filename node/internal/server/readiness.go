@@ -56,26 +56,26 @@ func (n *node) notReady() error {
 	}
 	quarantined, outage := false, n.outageAccepted.Load()
 	for _, p := range n.relay.Partitions() {
-		err := n.engine.Status(p.Group()).Err
+		number, err := v.Cluster.PartitionNumber(p.Group()), n.engine.Status(p.Group()).Err
 		if errors.Is(err, cluster.ErrQuarantined) {
 			quarantined = true // the other partitions are served meanwhile
 			continue
 		}
 		if err != nil && !errors.Is(err, cluster.ErrNoGroup) {
-			return fmt.Errorf("partition %d: %w", p.ID(), err)
+			return fmt.Errorf("partition %d: %w", number, err)
 		}
 		leader, ok := n.member.Leader(uint16(p.ID()))
 		switch {
 		case !ok && !outage:
-			return fmt.Errorf("partition %d has no leader", p.ID())
+			return fmt.Errorf("partition %d has no leader", number)
 		case leader != n.stores.id.Node:
 			continue
 		}
 		if _, ok := p.Leading(); !ok {
-			return fmt.Errorf("partition %d is not led yet", p.ID())
+			return fmt.Errorf("partition %d is not led yet", number)
 		}
 		if repository.Read(p, (*repository.View).Config).Version == 0 {
-			return fmt.Errorf("partition %d has no settings yet", p.ID())
+			return fmt.Errorf("partition %d has no settings yet", number)
 		}
 	}
 	if quarantined || outage {

@@ -246,7 +246,7 @@ func TestReplicasBehind(t *testing.T) {
 		v, reports := settledNodes(3, 3)
 		x.change(v, reports)
 		got := new(catchUp).replicasBehind(&member.CopyCounter{View: v, Reports: reports}, self, map[identity.NodeID]bool{leader: true}, time.Now())
-		testkit.Equal(t, name, raftGroupNames(got), x.want)
+		testkit.Equal(t, name, raftGroupNames(&meta.Cluster{}, got), x.want)
 	}
 }
 
@@ -258,7 +258,7 @@ func laggingNode() (reports nodeReports, own *peerv1.GroupReport, behind func(af
 	own.Applied -= 10
 	return reports, own, func(after time.Duration) string {
 		now = now.Add(after)
-		return raftGroupNames(progress.replicasBehind(&member.CopyCounter{View: v, Reports: reports}, self, nil, now))
+		return raftGroupNames(&meta.Cluster{}, progress.replicasBehind(&member.CopyCounter{View: v, Reports: reports}, self, nil, now))
 	}
 }
 

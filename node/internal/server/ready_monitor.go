@@ -96,7 +96,7 @@ func (m *readyMonitor) step(ctx context.Context) {
 	default:
 		reports := n.member.Reports(ctx)
 		if behind := m.catchUp.replicasBehind(&member.CopyCounter{View: n.meta.View(), Reports: reports}, n.stores.id.Node, contact.Heard, time.Now()); len(behind) > 0 {
-			m.unready.Store(new(fmt.Errorf("%w: %s", errReplicasBehind, raftGroupNames(behind))))
+			m.unready.Store(new(fmt.Errorf("%w: %s", errReplicasBehind, raftGroupNames(&n.meta.View().Cluster, behind))))
 			return
 		}
 		m.unready.Store(nil)
@@ -179,13 +179,13 @@ func (u *catchUp) target(g storage.RaftGroupID, leads *peerv1.GroupReport) uint6
 const maxGroupsNamed = 3
 
 // raftGroupNames lists raft groups for an operator.
-func raftGroupNames(groups []storage.RaftGroupID) string {
+func raftGroupNames(c *meta.Cluster, groups []storage.RaftGroupID) string {
 	var names []string
 	for _, g := range groups[:min(len(groups), maxGroupsNamed)] {
 		if g == meta.MetaGroup {
 			names = append(names, "cluster state")
 		} else {
-			names = append(names, fmt.Sprintf("partition %d", g-1))
+			names = append(names, c.RaftGroupName(g))
 		}
 	}
 	if more := len(groups) - len(names); more > 0 {
@@ -199,12 +199,12 @@ func (n *node) checkPartitions() error {
 	for _, p := range n.relay.Partitions() {
 		status := n.engine.Status(p.Group())
 		if status.Err != nil && !errors.Is(status.Err, cluster.ErrNoGroup) {
-			return fmt.Errorf("partition %d stopped: %w", p.ID(), status.Err)
+			return fmt.Errorf("partition %d stopped: %w", n.relay.Layout().Number(p.ID()), status.Err)
 		}
 		leader, ok := n.member.Leader(uint16(p.ID()))
 		_, leads := p.Leading()
 		if !ok || leader == n.stores.id.Node && !leads {
-			return fmt.Errorf("partition %d has no leader", p.ID())
+			return fmt.Errorf("partition %d has no leader", n.relay.Layout().Number(p.ID()))
 		}
 	}
 	return nil

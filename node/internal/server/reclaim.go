@@ -33,7 +33,7 @@ const (
 // frees such space only when more data is written, but there may be no more writes after a backlog or on a full disk.
 type spillReclaimer struct {
 	state      *storage.State
-	partitions []*actors.Partition
+	partitions func() []*actors.Partition
 	free       func() int64 // bytes on disk; -1: unknown
 	// pace blocks until background work may use that many bytes of the disk's time. It returns false
 	// if the node stops.
@@ -76,7 +76,7 @@ func (d deadLetterUsage) bytesOf(count uint64) int64 {
 	return int64(float64(d.bytes) * float64(min(count, d.count)) / float64(d.count))
 }
 
-func newSpillReclaimer(state *storage.State, partitions []*actors.Partition, free func() int64, logger *slog.Logger) *spillReclaimer {
+func newSpillReclaimer(state *storage.State, partitions func() []*actors.Partition, free func() int64, logger *slog.Logger) *spillReclaimer {
 	return &spillReclaimer{
 		state: state, partitions: partitions, free: free, pace: func(int) bool { return true }, logger: logger,
 		wakeup: make(chan struct{}, 1), pauses: map[repository.PartitionID]compactionPause{},
@@ -135,7 +135,8 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 		return nil
 	}
 	var candidates []spillUsage
-	for _, p := range r.partitions {
+	partitions := r.partitions()
+	for _, p := range partitions {
 		s, err := r.measure(p)
 		if err != nil {
 			return err
@@ -156,8 +157,8 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 			return err
 		}
 	}
-	for i := 0; i < len(r.partitions) && minGain == minReclaimBytes; i++ { // skipped on a busy node, where Pebble's own compactions free the space
-		if err := r.reclaimForgotten(ctx, r.partitions[i], diskFull); err != nil {
+	for i := 0; i < len(partitions) && minGain == minReclaimBytes; i++ { // skipped on a busy node, where Pebble's own compactions free the space
+		if err := r.reclaimForgotten(ctx, partitions[i], diskFull); err != nil {
 			return err
 		}
 	}

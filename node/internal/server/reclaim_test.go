@@ -100,7 +100,7 @@ func spilledPartitions(t *testing.T, sizes ...int) *spillReclaimer {
 	testkit.NoError(t, err)
 	t.Cleanup(func() { testkit.NoError(t, relay.Stop(context.Background())) })
 	testkit.NoError(t, testkit.ErrorOf(relay.Partitions()[0].Apply(publishing(t, 1, make([]string, 200)...))))
-	r := newSpillReclaimer(state, relay.Partitions(), func() int64 { return -1 }, noLog())
+	r := newSpillReclaimer(state, relay.Partitions, func() int64 { return -1 }, noLog())
 	r.quiet.Store(true)
 	return r
 }

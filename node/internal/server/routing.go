@@ -3,12 +3,16 @@ package server
 import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/route"
 )
 
 // routingView implements route.Cluster.
 type routingView struct{ *node }
+
+// Layout implements route.Cluster.
+func (r routingView) Layout() partition.Layout { return r.relay.Layout() }
 
 // Leader implements route.Cluster.
 func (r routingView) Leader(p repository.PartitionID) (route.Leader, bool) {
@@ -21,7 +25,7 @@ func (r routingView) Leader(p repository.PartitionID) (route.Leader, bool) {
 
 // OnlyCopyDamaged implements route.Cluster.
 func (r routingView) OnlyCopyDamaged(p repository.PartitionID) bool {
-	return r.unrecoverable(r.relay.Partitions()[p])
+	return r.unrecoverable(r.relay.Partition(p))
 }
 
 // FeatureLevel implements route.Cluster.

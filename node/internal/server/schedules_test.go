@@ -136,8 +136,8 @@ func TestOutdatedLeaderPublishesNoOldDefinition(t *testing.T) {
 			f.stopLoops()
 			old := f.meta.View()
 			runner, err := scheduler.NewRunner(scheduler.RunnerConfig{
-				Partitions: []scheduler.Partition{f.relay.Partition(f.relay.PartitionOf([]byte("r")))},
-				View:       func() *meta.View { return old }, NowMs: f.clock.NowMs, Logger: noLog(),
+				Layout: f.relay.Layout, Partition: func(id repository.PartitionID) scheduler.Partition { return f.relay.Partition(id) },
+				View: func() *meta.View { return old }, NowMs: f.clock.NowMs, Logger: noLog(),
 			}, prometheus.NewRegistry())
 			testkit.NoError(t, err)
 			ctx, cancel := context.WithCancel(f.ctx)

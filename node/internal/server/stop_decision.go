@@ -68,10 +68,10 @@ func (in *stopInput) decide() (stopVerdict, string) {
 	case in.allOthersStop():
 		return stopFutile, reasonAllStop
 	case len(blocked) == 0:
-		return stopFutile, "no majority even with this node: " + raftGroupNames(lost)
+		return stopFutile, "no majority even with this node: " + raftGroupNames(&in.View.Cluster, lost)
 	}
 	slices.Sort(missing)
-	return stopBlocked, fmt.Sprintf("waits for %s (needed by %s)", strings.Join(slices.Compact(missing), ", "), raftGroupNames(blocked))
+	return stopBlocked, fmt.Sprintf("waits for %s (needed by %s)", strings.Join(slices.Compact(missing), ", "), raftGroupNames(&in.View.Cluster, blocked))
 }
 
 // decideGroup is decide for one raft group. If the stop is blocked, it names the nodes to wait for.

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
@@ -41,11 +42,11 @@ type Cluster interface {
 
 // Meter implements api.DemandMeter, and serves the Meters of other nodes. It is safe for concurrent use.
 type Meter struct {
-	counter    Counter
-	cluster    Cluster
-	partitions int
-	wake       chan struct{} // capacity 1
-	stopped    chan struct{} // closed when Run has returned
+	counter Counter
+	cluster Cluster
+	layout  func() partition.Layout
+	wake    chan struct{} // capacity 1
+	stopped chan struct{} // closed when Run has returned
 
 	mu      sync.Mutex
 	next    *round
@@ -53,10 +54,10 @@ type Meter struct {
 	sweptAt time.Time
 }
 
-// New returns the Meter of a node in a cluster with this many partitions. It measures only while Run runs.
-func New(c Counter, cluster Cluster, partitions int) *Meter {
+// New returns the Meter of a node. It measures only while Run runs.
+func New(c Counter, cluster Cluster, layout func() partition.Layout) *Meter {
 	return &Meter{
-		counter: c, cluster: cluster, partitions: partitions, wake: make(chan struct{}, 1), stopped: make(chan struct{}),
+		counter: c, cluster: cluster, layout: layout, wake: make(chan struct{}, 1), stopped: make(chan struct{}),
 		next: newRound(), latest: map[query]*round{},
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/internal/member/peers"
@@ -50,7 +51,7 @@ func (l *leader) Invoke(ctx context.Context, _ string, request, response any, _ 
 			return err
 		}
 	}
-	answer, err := New(l, nil, 0).CountDemand(ctx, request.(*peerv1.CountDemandRequest))
+	answer, err := New(l, nil, nil).CountDemand(ctx, request.(*peerv1.CountDemandRequest))
 	proto.Merge(response.(proto.Message), answer)
 	return err
 }
@@ -74,7 +75,7 @@ func withMeter(t *testing.T, fail func(context.Context, int64) error, test func(
 	t.Helper()
 	testkit.Bubble(t, func(t *testing.T) {
 		third := &leader{partition: 2, factor: 10, fail: fail}
-		m := New(&leader{factor: 1}, others{&leader{partition: 1, factor: 2}, third}, 3)
+		m := New(&leader{factor: 1}, others{&leader{partition: 1, factor: 2}, third}, func() partition.Layout { return partition.Layout{Initial: 3} })
 		ctx, stop := context.WithCancel(t.Context())
 		go m.Run(ctx)
 		test(t, m, third)
@@ -158,9 +159,20 @@ func TestCallerThatLeavesDoesNotEndTheRound(t *testing.T) {
 }
 
 func TestMaxInFlightCapsTheDemand(t *testing.T) {
-	x := newTally(2, 1)
+	x := newTally(partition.Layout{Initial: 2}, 1)
 	for p := range uint32(2) {
 		x.add(&peerv1.CountDemandResponse{Partitions: []uint32{p}, Groups: []*peerv1.GroupDemand{{Repositories: 3, Active: true, MaxInFlight: 4}}})
 		testkit.Equal(t, "repositories", testkit.Must(x.estimate(0)).GetRepositories(), uint64(4))
 	}
+}
+
+func TestDemandDuringADoubling(t *testing.T) {
+	x := newTally(partition.Layout{Initial: 2, Splits: 1}, 1)
+	add := func(repositories uint64, ids ...uint32) uint64 {
+		x.add(&peerv1.CountDemandResponse{Partitions: ids, Groups: []*peerv1.GroupDemand{{Repositories: repositories, Active: true}}})
+		return testkit.Must(x.estimate(0)).GetRepositories()
+	}
+	testkit.Equal(t, "from a quarter of the hashes", add(10, 2), uint64(40))
+	testkit.Equal(t, "with the answer of its parent's deposed leader", add(50, 0), uint64(40))
+	testkit.Equal(t, "from all", add(33, 3, 1), uint64(43))
 }

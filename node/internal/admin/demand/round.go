@@ -62,7 +62,7 @@ func (m *Meter) count(ctx context.Context, queries []*peerv1.DemandQuery, retry 
 }
 
 func (m *Meter) askLeaders(ctx context.Context, request *peerv1.CountDemandRequest) *tally {
-	t := newTally(m.partitions, len(request.GetQueries()))
+	t := newTally(m.layout(), len(request.GetQueries()))
 	answers, failures := peers.Ask(ctx, m.cluster.Leaders(), peerv1.PeerClient.CountDemand, m.CountDemand, request)
 	for _, response := range answers {
 		t.add(response)

@@ -21,6 +21,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -52,19 +53,42 @@ type Fetch func(context.Context, *peerv1.StoredBytesRequest) (*peerv1.StoredByte
 // Exchange tells the partitions that a node leads how many bytes the others store. It is not safe for
 // concurrent use.
 type Exchange struct {
+	layout    func() partition.Layout
+	partition func(partition.ID) Partition
+	fetch     Fetch
+
+	// partitions are the live partitions, in the order of their ids. The first has the id first. The slices below have the same order.
 	partitions []Partition
-	fetch      Fetch
+	first      partition.ID
 	// reports has each partition's last report, or nil. That of an unreachable partition stays in use.
 	reports []*peerv1.StoredBytesResponse
 	// checked has, for each partition, the sum of all reports' indexes when it last needed no update.
 	checked []uint64
 }
 
-// NewExchange returns an Exchange for all partitions of the cluster, in order.
-func NewExchange(partitions []Partition, fetch Fetch) *Exchange {
-	n := len(partitions)
-	return &Exchange{partitions: partitions, fetch: fetch, reports: make([]*peerv1.StoredBytesResponse, n), checked: make([]uint64, n)}
+// NewExchange returns an Exchange for all partitions of the cluster. byID returns this node's object for one of them.
+func NewExchange(layout func() partition.Layout, byID func(partition.ID) Partition, fetch Fetch) *Exchange {
+	return &Exchange{layout: layout, partition: byID, fetch: fetch}
 }
+
+// followLayout replaces the partitions that have been split by their children. It drops a parent's report, so that no
+// bytes count twice. Until both children have reported, the sums are lower bounds, as after a start.
+func (x *Exchange) followLayout() {
+	l := x.layout()
+	if l.Count() == len(x.partitions) {
+		return
+	}
+	kept := x.reports[min(int(l.NextParent()-x.first), len(x.reports)):]
+	x.first, x.partitions = l.NextParent(), nil
+	for id := x.first; id < l.End(); id++ {
+		x.partitions = append(x.partitions, x.partition(id))
+	}
+	x.reports, x.checked = make([]*peerv1.StoredBytesResponse, l.Count()), make([]uint64, l.Count())
+	copy(x.reports, kept)
+}
+
+// idAt returns the id of x.partitions[i].
+func (x *Exchange) idAt(i int) uint32 { return uint32(x.first) + uint32(i) }
 
 // Report returns the bytes that the namespaces with a disk limit store in a partition.
 func Report(p Partition, knownIndex uint64) (*peerv1.StoredBytesResponse, error) {
@@ -89,6 +113,7 @@ func Report(p Partition, knownIndex uint64) (*peerv1.StoredBytesResponse, error)
 // Round collects the reports, and updates the partitions that this node leads. It calls no other
 // node while no namespace has a disk limit. After an error the next round tries again.
 func (x *Exchange) Round(ctx context.Context) error {
+	x.followLayout()
 	led := x.ledWithLimits()
 	if len(led) == 0 {
 		clear(x.reports)
@@ -105,7 +130,7 @@ func (x *Exchange) Round(ctx context.Context) error {
 			continue
 		}
 		if err := x.update(ctx, p, totals()); err != nil {
-			errs = append(errs, fmt.Errorf("update partition %d: %w", p, err))
+			errs = append(errs, fmt.Errorf("update partition %d: %w", x.idAt(p), err))
 		} else {
 			x.checked[p] = indexes
 		}
@@ -134,7 +159,7 @@ func (x *Exchange) collect(ctx context.Context) []error {
 		calls.Go(func() {
 			defer func() { <-slots }()
 			if err := x.refresh(ctx, p); err != nil {
-				errs[p] = fmt.Errorf("read the stored bytes of partition %d: %w", p, err)
+				errs[p] = fmt.Errorf("read the stored bytes of partition %d: %w", x.idAt(p), err)
 			}
 		})
 	}
@@ -150,7 +175,7 @@ func (x *Exchange) refresh(ctx context.Context, p int) (err error) {
 	} else {
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		r, err = x.fetch(call, &peerv1.StoredBytesRequest{Partition: uint32(p), KnownIndex: known})
+		r, err = x.fetch(call, &peerv1.StoredBytesRequest{Partition: x.idAt(p), KnownIndex: known})
 	}
 	switch {
 	case err != nil:

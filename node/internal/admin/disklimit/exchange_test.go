@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -84,7 +85,8 @@ func newTestNode(t *testing.T, limit uint64) *testNode {
 }
 
 func (n *testNode) restart() {
-	n.Exchange = NewExchange([]Partition{n.p[0], n.p[1], n.p[2]}, func(_ context.Context, q *peerv1.StoredBytesRequest) (*peerv1.StoredBytesResponse, error) {
+	layout := func() partition.Layout { return partition.Layout{Initial: 3, Splits: (len(n.p) - 3) / 2} }
+	n.Exchange = NewExchange(layout, func(id partition.ID) Partition { return n.p[id] }, func(_ context.Context, q *peerv1.StoredBytesRequest) (*peerv1.StoredBytesResponse, error) {
 		if n.calls.Add(1); n.p[q.GetPartition()].unreachable {
 			return nil, errors.New("unreachable")
 		}
@@ -148,4 +150,16 @@ func TestNoCallsWithoutALimit(t *testing.T) {
 	if n.round(t, "no limit", 0, 0, 0); n.calls.Load() != 0 {
 		t.Errorf("%d calls", n.calls.Load())
 	}
+}
+
+func TestASplitPartitionCountsOnce(t *testing.T) {
+	n := newTestNode(t, 10_000)
+	n.p[0].publish(3000)
+	n.p[2].publish(500)
+	n.round(t, "before", 500, 3500, 0)
+	n.p[0].led, n.p = false, append(n.p, newTestNode(t, 10_000).p[:2]...)
+	n.p[3].publish(1000)
+	n.p[4].publish(2000)
+	n.p[2].unreachable = true // its report must survive the change
+	n.round(t, "afterwards", 500, 3500, 0, 2500, 1500)
 }

@@ -34,7 +34,7 @@ func (x *Exchange) reclaim(ctx context.Context, led []int, claimed func() map[na
 		e, p := list[0], x.partitions[list[0].partition]
 		freed, err := propose(ctx, p, func(b *repository.EntryBuilder) { b.AddReclaim(e.id, e.bytes, itemsPerReclaim) })
 		if err != nil {
-			return fmt.Errorf("evict in partition %d: %w", e.partition, err)
+			return fmt.Errorf("evict in partition %d: %w", x.idAt(e.partition), err)
 		}
 		if freed < e.bytes && usageIn(p, e.id).Spare > 0 {
 			list = append(list, eviction{e.partition, e.id, e.bytes - freed})

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -81,20 +82,19 @@ func (r Rates) Outlook(waiting, inFlight uint64) (state string, catchUp time.Dur
 type round map[repository.GroupID]*Rates
 
 // newRound adds up the leaders' samples. It returns nil unless they cover each partition exactly once.
-func newRound(samples []*peerv1.SampleFlowsResponse, partitions int) round {
-	r, covered := round{}, map[uint32]bool{}
+func newRound(samples []*peerv1.SampleFlowsResponse, l partition.Layout) round {
+	r, covered := round{}, partition.NewCoverage(l)
 	for _, s := range samples {
 		for _, p := range s.GetPartitions() {
-			if covered[p] {
+			if !covered.AddOnce(p) {
 				return nil
 			}
-			covered[p] = true
 		}
 		for _, x := range s.GetGroups() {
 			r.add(x)
 		}
 	}
-	if len(covered) != partitions {
+	if len(covered.Missing(l)) > 0 {
 		return nil
 	}
 	return r

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/admin/flow/forecast"
 	"github.com/waystation/waystation/node/internal/member/peers"
@@ -41,7 +42,7 @@ type Group struct {
 
 // Config holds a Tracker's dependencies. The functions must not block. All functions except Sample must be safe for concurrent use.
 type Config struct {
-	Partitions int
+	Layout func() partition.Layout
 	// Sample measures the groups in the partitions that this node leads.
 	Sample func() *peerv1.SampleFlowsResponse
 	// Leaders returns this node and every other node that leads a partition. Others returns the other running nodes.
@@ -110,7 +111,7 @@ func (t *Tracker) ask(ctx context.Context) round {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	samples, _ := peers.Ask(ctx, t.cfg.Leaders(), peerv1.PeerClient.SampleFlows, t.SampleFlows, &peerv1.SampleFlowsRequest{})
-	return newRound(slices.Collect(maps.Values(samples)), t.cfg.Partitions)
+	return newRound(slices.Collect(maps.Values(samples)), t.cfg.Layout())
 }
 
 // addRound adds a round to the current minute. It then ends that minute if the clock shows a different minute.

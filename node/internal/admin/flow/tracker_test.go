@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/internal/admin/flow"
@@ -52,7 +53,8 @@ func withNode(t *testing.T, test func(t *testing.T, n *node)) {
 func (n *node) start() {
 	self := identity.NodeID{1}
 	n.Tracker = flow.New(flow.Config{
-		Partitions: 1, Sample: n.takeSample, Disk: n.disk, Logger: slog.New(slog.NewTextHandler(&n.log, nil)),
+		Layout: func() partition.Layout { return partition.Layout{Initial: 1} },
+		Sample: n.takeSample, Disk: n.disk, Logger: slog.New(slog.NewTextHandler(&n.log, nil)),
 		Leaders:   func() peers.Nodes { return peers.Nodes{IDs: []identity.NodeID{self}, Self: self} },
 		Others:    func() peers.Nodes { return peers.Nodes{} },
 		Group:     func(repository.GroupID) (g flow.Group) { n.locked(func() { g = n.group }); return g },

@@ -30,16 +30,17 @@ func (c *Control) GetGroupActivity(ctx context.Context, q *waystationv1.GetGroup
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	answers, errs := askAll(c, func(p uint32) (*peerv1.ActivityResponse, error) {
-		return callLeader(ctx, c, &peerv1.ActivityRequest{Partition: p, Group: uint32(id)}, peerv1.Peer_Activity_FullMethodName, c.leader.activity)
+	answers := askAll(c, func(p repository.PartitionID) (*peerv1.ActivityResponse, error) {
+		return callLeader(ctx, c, &peerv1.ActivityRequest{Partition: uint32(p), Group: uint32(id)}, peerv1.Peer_Activity_FullMethodName, c.leader.activity)
 	})
 	out, tenants := &waystationv1.GetGroupActivityResponse{}, tenantCounts{}
-	for p, answer := range answers {
-		if errs[p] != nil {
-			out.Unanswered = append(out.Unanswered, uint32(p))
+	layout := c.cfg.Layout()
+	for _, a := range answers {
+		if a.err != nil {
+			out.Unanswered = append(out.Unanswered, uint32(layout.Number(a.partition)))
 			continue
 		}
-		x := answer.GetActivity()
+		x := a.value.GetActivity()
 		out.Running, out.RunningCount, out.Capped = append(out.Running, x.GetRunning()...), out.RunningCount+x.GetRunningCount(), out.Capped || x.GetCapped()
 		for _, t := range x.GetTenants() {
 			sum := tenants.of(t.GetName(), t.GetWeight())

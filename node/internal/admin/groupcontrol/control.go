@@ -22,6 +22,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -30,8 +31,9 @@ import (
 type Config struct {
 	// Cluster is the cluster's id.
 	Cluster string
-	// Partitions are this node's objects for all partitions, by id.
-	Partitions []Partition
+	// Layout returns the cluster's partitions, and Partition this node's object for one of them.
+	Layout    func() partition.Layout
+	Partition func(repository.PartitionID) Partition
 	// CallLeader calls a method of the peer port on a partition's leader. If that is this node, it
 	// only returns local.
 	CallLeader func(ctx context.Context, p repository.PartitionID, method string, req proto.Message, resp any) (local bool, err error)
@@ -59,7 +61,7 @@ type Control struct {
 
 // New returns the Control of a node.
 func New(cfg Config) *Control {
-	return &Control{cfg: cfg, leader: leaderService{partitions: cfg.Partitions, nowMs: cfg.NowMs}}
+	return &Control{cfg: cfg, leader: leaderService{layout: cfg.Layout, partition: cfg.Partition, nowMs: cfg.NowMs}}
 }
 
 // PurgeGroup counts a group's packets, or removes those up to the mark of an earlier count. It blocks
@@ -82,7 +84,7 @@ func (c *Control) PurgeGroup(ctx context.Context, q *waystationv1.PurgeGroupRequ
 func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string) (*waystationv1.PurgeGroupResponse, error) {
 	then, ok := decodeCount(mark, c.cfg.Cluster)
 	switch {
-	case !ok || len(then.positions) != len(c.cfg.Partitions):
+	case !ok || len(then.positions) < c.cfg.Layout().Initial:
 		return nil, refuseMark("is incomplete, or was not made by this cluster")
 	case then.group != id:
 		return nil, refuseMark("belongs to another group, or to a deleted group of this name")
@@ -91,7 +93,7 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 	if err != nil {
 		return nil, err
 	}
-	if then.isAfter(now) {
+	if then.isAfter(now, c.cfg.Layout().Initial) {
 		return nil, refuseMark("lies in the future, as it can after a restore from a backup")
 	}
 	resp := &waystationv1.PurgeGroupResponse{Packets: then.packets, Counting: then.counting, Mark: mark, Purged: true}
@@ -102,7 +104,7 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 		return nil, err
 	}
 	remedy := "the others have purged: repeat the purge with the same mark"
-	if err := c.mark(ctx, id, repository.MarkPurge, then.positions, remedy); err != nil {
+	if err := c.mark(ctx, id, repository.MarkPurge, then, remedy); err != nil {
 		return nil, err
 	}
 	return resp, nil
@@ -140,7 +142,7 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 		now.positions[i] = position{timeMs: atMs}
 	}
 	remedy := fmt.Sprintf("the others have moved: seek again to %s, which delivers their packets since then once more", at.Format(time.RFC3339Nano))
-	if err := c.mark(ctx, id, repository.MarkSeek, now.positions, remedy); err != nil {
+	if err := c.mark(ctx, id, repository.MarkSeek, now, remedy); err != nil {
 		return nil, err
 	}
 	keep := time.Duration(now.keepMs) * time.Millisecond
@@ -197,40 +199,41 @@ func (c *Control) count(ctx context.Context, id repository.GroupID) (*count, err
 	if err != nil {
 		return nil, err
 	}
-	sum := &count{group: id}
-	for _, x := range answers {
+	layout := c.cfg.Layout()
+	sum := &count{group: id, positions: make([]position, layout.Count())}
+	for _, a := range answers {
+		x := a.value
 		sum.packets, sum.counting = sum.packets+x.GetPackets(), sum.counting || x.GetCounting()
 		sum.keepMs = max(sum.keepMs, x.GetKeepMs())
-		sum.positions = append(sum.positions, position{x.GetIndex(), x.GetTimeMs()})
+		for _, heir := range layout.Heirs(a.partition) {
+			sum.positions[heir-layout.NextParent()] = position{x.GetIndex(), x.GetTimeMs()}
+		}
 	}
 	return sum, nil
 }
 
 // askLeaders returns the group's count in each partition. After an error, some counts are empty or nil.
-func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]*peerv1.CountGroupResponse, error) {
-	answers := make([]*peerv1.CountGroupResponse, len(c.cfg.Partitions))
+func (c *Control) askLeaders(ctx context.Context, id repository.GroupID) ([]answer[*peerv1.CountGroupResponse], error) {
 	remedy := "nothing has changed: see `status`, and try again"
 	if c.cfg.FeatureLevel() < repository.LevelManaged {
 		remedy += " once all nodes are updated, because older versions do not answer"
 	}
-	err := c.inAllPartitions(ctx, "did not answer", remedy, func(ctx context.Context, p repository.PartitionID) (err error) {
+	return inAllPartitions(ctx, c, "did not answer", remedy, func(ctx context.Context, p repository.PartitionID) (*peerv1.CountGroupResponse, error) {
 		req := &peerv1.CountGroupRequest{Partition: uint32(p), Group: uint32(id), Namespace: uint32(namespace.FromContext(ctx).ID)}
-		answers[p], err = callLeader(ctx, c, req, peerv1.Peer_CountGroup_FullMethodName, c.leader.count)
-		return err
+		return callLeader(ctx, c, req, peerv1.Peer_CountGroup_FullMethodName, c.leader.count)
 	})
-	return answers, err
 }
 
-// mark makes every partition apply a mark at its position. All attempts carry the same request
-// number, so a partition applies the mark once, even if its answer is lost.
-func (c *Control) mark(ctx context.Context, id repository.GroupID, kind repository.MarkKind, at []position, remedy string) error {
+// mark makes every partition apply a mark at its position. All attempts carry the same request number, so a partition
+// applies the mark once, even if its answer is lost. Its children remember the number too.
+func (c *Control) mark(ctx context.Context, id repository.GroupID, kind repository.MarkKind, counted *count, remedy string) error {
 	request := rand.Uint64() | 1 // never 0
-	return c.inAllPartitions(ctx, "did not confirm", remedy, func(ctx context.Context, p repository.PartitionID) error {
-		req := &peerv1.MarkGroupRequest{Partition: uint32(p), Group: uint32(id), Request: request, Kind: uint32(kind), AtMs: at[p].timeMs, Index: at[p].index}
-		local, err := c.cfg.CallLeader(ctx, p, peerv1.Peer_MarkGroup_FullMethodName, req, &peerv1.MarkGroupResponse{})
-		if local {
-			return c.leader.mark(ctx, req)
-		}
-		return err
+	_, err := inAllPartitions(ctx, c, "did not confirm", remedy, func(ctx context.Context, p repository.PartitionID) (*peerv1.MarkGroupResponse, error) {
+		at := counted.positionOf(p, c.cfg.Layout().Initial)
+		req := &peerv1.MarkGroupRequest{Partition: uint32(p), Group: uint32(id), Request: request, Kind: uint32(kind), AtMs: at.timeMs, Index: at.index}
+		return callLeader(ctx, c, req, peerv1.Peer_MarkGroup_FullMethodName, func(ctx context.Context, q *peerv1.MarkGroupRequest) (*peerv1.MarkGroupResponse, error) {
+			return &peerv1.MarkGroupResponse{}, c.leader.mark(ctx, q)
+		})
 	})
+	return err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -30,7 +31,9 @@ type leaders struct {
 	timeMs   int64
 	keepMs   uint64
 	failures map[string]int // how many calls fail, by "count 1" or "mark 1"
-	marks    [3][]*peerv1.MarkGroupRequest
+	layout   partition.Layout
+	splitAt  string // the call that finds its partition split
+	marks    [9][]*peerv1.MarkGroupRequest
 	levelErr error
 	raised   bool
 }
@@ -38,15 +41,21 @@ type leaders struct {
 func withLeaders(t *testing.T, test func(t *testing.T, l *leaders)) {
 	t.Helper()
 	testkit.Bubble(t, func(t *testing.T) {
-		l := &leaders{group: 4, index: 10, timeMs: 1000, failures: map[string]int{}}
+		l := &leaders{layout: partition.Layout{Initial: 3}, group: 4, index: 10, timeMs: 1000, failures: map[string]int{}}
 		l.Control = New(Config{
-			Cluster: "c", Partitions: make([]Partition, 3), CallLeader: l.call, NowMs: func() int64 { return nowMs },
+			Cluster: "c", Layout: l.currentLayout, CallLeader: l.call, NowMs: func() int64 { return nowMs },
 			Group:        func(context.Context, string) (repository.GroupID, error) { return l.group, nil },
 			RequireLevel: func(context.Context, uint32, string) error { l.raised = true; return l.levelErr },
 			FeatureLevel: func() uint32 { return repository.LevelManaged },
 		})
 		test(t, l)
 	})
+}
+
+func (l *leaders) currentLayout() partition.Layout {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.layout
 }
 
 func (l *leaders) call(_ context.Context, p repository.PartitionID, _ string, req proto.Message, resp any) (bool, error) {
@@ -57,6 +66,10 @@ func (l *leaders) call(_ context.Context, p repository.PartitionID, _ string, re
 		what, l.marks[p] = fmt.Sprint("mark ", p), append(l.marks[p], x)
 	} else {
 		proto.Merge(resp.(proto.Message), &peerv1.CountGroupResponse{Packets: 2, Counting: p == 1, Index: l.index + uint64(p), TimeMs: l.timeMs + int64(p), KeepMs: l.keepMs})
+	}
+	if what == l.splitAt {
+		l.layout = l.layout.AfterSplit()
+		return false, refuse.NotLeader
 	}
 	if l.failures[what]--; l.failures[what] >= 0 {
 		return false, refuse.NotLeader
@@ -112,7 +125,8 @@ func TestPurgeUsesTheMomentOfTheCount(t *testing.T) {
 func TestPurgeIsRefusedBeforeAnythingChanges(t *testing.T) {
 	for want, change := range map[string]func(l *leaders, mark *string){
 		"is incomplete":            func(_ *leaders, mark *string) { *mark = (*mark)[1:] },
-		"not made by this cluster": func(l *leaders, _ *string) { l.cfg.Partitions = l.cfg.Partitions[:2] },
+		"not made by this cluster": func(l *leaders, _ *string) { l.layout.Initial++ },
+		"lies in the future":       func(_ *leaders, mark *string) { *mark = (&count{group: 4, positions: make([]position, 4)}).encode("c") },
 		"another group":            func(l *leaders, _ *string) { l.group++ },
 		"in the future":            func(l *leaders, _ *string) { l.index-- },
 		"after a restore":          func(l *leaders, _ *string) { l.timeMs-- },
@@ -193,7 +207,7 @@ func TestSeekTimes(t *testing.T) {
 			if err != nil || x.GetTo().AsTime().UnixMilli() != c.want || !strings.Contains(x.GetWarning(), c.text) || c.text == "" && x.GetWarning() != "" {
 				t.Fatalf("%+v: got %v, %v", c, x, err)
 			}
-			for _, list := range l.marks {
+			for _, list := range l.marks[:3] {
 				if len(list) != 1 || list[0].GetAtMs() != c.want || list[0].GetKind() != uint32(repository.MarkSeek) {
 					t.Errorf("%+v: marks %v", c, list)
 				}

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // count is the state of a group in all partitions at one moment. Its encoding is the mark that users
@@ -14,7 +15,7 @@ type count struct {
 	group     repository.GroupID
 	packets   uint64
 	counting  bool
-	positions []position // by partition
+	positions []position // of the partitions that were live, in the order of their ids
 	keepMs    uint64     // not part of the mark
 }
 
@@ -24,10 +25,25 @@ type position struct {
 	timeMs int64
 }
 
-// isAfter reports whether c is ahead of other in any partition.
-func (c *count) isAfter(other *count) bool {
-	for i, x := range c.positions {
-		if x.index > other.positions[i].index || x.timeMs > other.positions[i].timeMs {
+// layout returns the partitions at the time of the count. initial is the number with which the cluster was created.
+func (c *count) layout(initial int) partition.Layout {
+	return partition.Layout{Initial: initial, Splits: len(c.positions) - initial}
+}
+
+// positionOf returns the position of a partition that was live at the count, or was created later. A child's log continues its
+// parent's, so the parent's position is valid in both children.
+func (c *count) positionOf(p partition.ID, initial int) position {
+	l := c.layout(initial)
+	return c.positions[p.AncestorIn(l)-l.NextParent()]
+}
+
+// isAfter reports whether c is ahead of other in any partition, or has seen more splits.
+func (c *count) isAfter(other *count, initial int) bool {
+	if len(c.positions) > len(other.positions) {
+		return true
+	}
+	for p := range other.layout(initial).Live() {
+		if x, y := c.positionOf(p, initial), other.positionOf(p, initial); x.index > y.index || x.timeMs > y.timeMs {
 			return true
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
@@ -74,20 +73,24 @@ func (c *Control) retryAll(ctx context.Context, group string, action uint32) (*w
 	if err != nil {
 		return nil, err
 	}
-	sum, last := &waystationv1.RetryNowResponse{}, make([]*peerv1.ExpediteResponse, len(c.cfg.Partitions))
+	sum, last := &waystationv1.RetryNowResponse{}, map[repository.PartitionID]*peerv1.ExpediteResponse{}
+	step := func(ctx context.Context, p repository.PartitionID) (*peerv1.ExpediteResponse, error) {
+		x := last[p]
+		for ancestor, ok := c.cfg.Layout().Parent(p); x == nil && ok; ancestor, ok = c.cfg.Layout().Parent(ancestor) {
+			x = last[ancestor] // both children continue where their parent has stopped
+		}
+		if x != nil && len(x.GetNext()) == 0 {
+			return &peerv1.ExpediteResponse{}, nil
+		}
+		return c.callExpedite(ctx, &peerv1.ExpediteRequest{Partition: uint32(p), Group: uint32(id), Action: action, After: x.GetNext(), Before: x.GetBefore()})
+	}
 	for more := true; more && err == nil; {
-		round := make([]*peerv1.ExpediteResponse, len(last))
-		err = c.inAllPartitions(ctx, "did not confirm", "some waits may have ended: repeat the request", func(ctx context.Context, p repository.PartitionID) (err error) {
-			if x := last[p]; x == nil || len(x.GetNext()) > 0 {
-				round[p], err = c.callExpedite(ctx, &peerv1.ExpediteRequest{Partition: uint32(p), Group: uint32(id), Action: action, After: x.GetNext(), Before: x.GetBefore()})
-			}
-			return err
-		})
-		more = slices.ContainsFunc(round, func(x *peerv1.ExpediteResponse) bool { return len(x.GetNext()) > 0 })
-		for p, x := range round {
-			if addEnded(sum, x); x != nil {
-				last[p] = x
-			}
+		var round []answer[*peerv1.ExpediteResponse]
+		round, err = inAllPartitions(ctx, c, "did not confirm", "some waits may have ended: repeat the request", step)
+		more = false
+		for _, x := range round {
+			addEnded(sum, x.value)
+			last[x.partition], more = x.value, more || len(x.value.GetNext()) > 0
 		}
 	}
 	return sum, err

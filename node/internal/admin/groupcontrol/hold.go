@@ -14,17 +14,17 @@ func (c *Control) Hold(ctx context.Context, id repository.GroupID) (held bool, u
 	defer cancel()
 	answers, err := c.askLeaders(ctx, id)
 	if err != nil || c.cfg.FeatureLevel() < repository.LevelCombined {
-		for p, replica := range c.cfg.Partitions {
+		for p := range c.cfg.Layout().Live() {
 			x := &peerv1.CountGroupResponse{}
-			_ = replica.View(func(m *repository.View) error { // an unreadable replica counts as not held
-				x.Held, x.HeldUntilMs = c.leader.hold(m, repository.PartitionID(p), id)
+			_ = c.cfg.Partition(p).View(func(m *repository.View) error { // an unreadable replica counts as not held
+				x.Held, x.HeldUntilMs = c.leader.hold(m, p, id)
 				return nil
 			})
-			answers = append(answers, x)
+			answers = append(answers, answer[*peerv1.CountGroupResponse]{value: x})
 		}
 	}
 	for _, x := range answers {
-		held, untilMs = held || x.GetHeld(), max(untilMs, x.GetHeldUntilMs())
+		held, untilMs = held || x.value.GetHeld(), max(untilMs, x.value.GetHeldUntilMs())
 	}
 	return held, untilMs
 }
@@ -35,5 +35,5 @@ func (s *leaderService) hold(m *repository.View, p repository.PartitionID, id re
 	if a.Held {
 		return true, a.Loan.Hold.UntilMs
 	}
-	return a.Loan.Hold.Trials() > 0 && p == a.Pool.Home(len(s.partitions)), 0
+	return a.Loan.Hold.Trials() > 0 && p == a.Pool.HomeIn(s.layout()), 0
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/api"
 )
@@ -22,8 +23,9 @@ type Partition interface {
 
 // leaderService counts and marks in the partitions that this node leads.
 type leaderService struct {
-	partitions []Partition
-	nowMs      func() int64
+	layout    func() partition.Layout
+	partition func(repository.PartitionID) Partition
+	nowMs     func() int64
 }
 
 // CountGroup implements peerv1.PeerServer.
@@ -38,19 +40,26 @@ func (c *Control) MarkGroup(ctx context.Context, q *peerv1.MarkGroupRequest) (*p
 }
 
 var (
-	refusedPartition = refuse.Invalid("partition", "the cluster has no such partition")
-	refusedKind      = refuse.Invalid("kind", "is neither a seek nor a purge")
-	refusedNoGroup   = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "the group is being created or deleted"}
-	refusedPending   = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "earlier seeks and purges of the group have not ended yet"}
-	refusedLevel     = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "the partition has not reached the cluster's feature level"}
+	refusedKind    = refuse.Invalid("kind", "is neither a seek nor a purge")
+	refusedNoGroup = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "the group is being created or deleted"}
+	refusedPending = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "earlier seeks and purges of the group have not ended yet"}
+	refusedLevel   = &refuse.Refusal{Code: refuse.CodeUnavailable, RetryAfter: time.Second, Message: "the partition has not reached the cluster's feature level"}
 )
 
-// current returns a partition that this node leads, once its state includes all that was committed before the call.
-func (s *leaderService) current(ctx context.Context, partition uint32) (Partition, error) {
-	if int(partition) >= len(s.partitions) {
-		return nil, refusedPartition
+// live returns a partition that another node has named. That node may know another layout, so the refusal is retriable.
+func (s *leaderService) live(id uint32) (Partition, error) {
+	if l := s.layout(); id >= uint32(l.End()) || l.IsRetired(partition.ID(id)) {
+		return nil, refuse.NotLeader
 	}
-	p := s.partitions[partition]
+	return s.partition(partition.ID(id)), nil
+}
+
+// current returns a partition that this node leads, once its state includes all that was committed before the call.
+func (s *leaderService) current(ctx context.Context, id uint32) (Partition, error) {
+	p, err := s.live(id)
+	if err != nil {
+		return nil, err
+	}
 	return p, cadence.Await(ctx, p.Barrier)
 }
 
@@ -81,14 +90,14 @@ func (s *leaderService) awaitTime(atMs int64) {
 }
 
 func (s *leaderService) mark(ctx context.Context, q *peerv1.MarkGroupRequest) error {
-	switch kind := q.GetKind(); {
-	case int(q.GetPartition()) >= len(s.partitions):
-		return refusedPartition
-	case kind != uint32(repository.MarkSeek) && kind != uint32(repository.MarkPurge):
+	if kind := q.GetKind(); kind != uint32(repository.MarkSeek) && kind != uint32(repository.MarkPurge) {
 		return refusedKind
 	}
-	p := s.partitions[q.GetPartition()]
-	err := p.View(func(m *repository.View) error {
+	p, err := s.live(q.GetPartition())
+	if err != nil {
+		return err
+	}
+	err = p.View(func(m *repository.View) error {
 		if m.Config().FeatureLevel < repository.LevelManaged {
 			return refusedLevel
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -12,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/parallel"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 const (
@@ -23,33 +25,64 @@ const (
 	retryDelay     = 50 * time.Millisecond
 )
 
-// inAllPartitions calls step for all partitions at once, and retries each until it succeeds or
-// stepTimeout has passed. The refusal for partitions that failed is made of failure and remedy.
-func (c *Control) inAllPartitions(ctx context.Context, failure, remedy string, step func(context.Context, repository.PartitionID) error) error {
+// answer is the outcome of a step in one partition.
+type answer[T any] struct {
+	partition partition.ID
+	value     T
+	err       error
+}
+
+// askAll calls ask once for each live partition, all at the same time. If a call fails and its partition has been split meanwhile,
+// askAll asks the heirs instead. So the answers cover each range of hashes exactly once, and are in the order of the ranges.
+func askAll[T any](c *Control, ask func(partition.ID) (T, error)) []answer[T] {
+	return askEach(c, slices.Collect(c.cfg.Layout().Live()), ask)
+}
+
+func askEach[T any](c *Control, ids []partition.ID, ask func(partition.ID) (T, error)) []answer[T] {
+	return slices.Concat(parallel.Each(ids, func(p partition.ID) []answer[T] {
+		value, err := ask(p)
+		if l := c.cfg.Layout(); err != nil && l.IsRetired(p) {
+			return askEach(c, l.Heirs(p), ask)
+		}
+		return []answer[T]{{p, value, err}}
+	})...)
+}
+
+// inAllPartitions is like askAll, but retries each step until it succeeds or stepTimeout has passed. The refusal for partitions that failed
+// is made of failure and remedy.
+func inAllPartitions[T any](ctx context.Context, c *Control, failure, remedy string, step func(context.Context, partition.ID) (T, error)) ([]answer[T], error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	errs := parallel.Times(len(c.cfg.Partitions), func(p int) error {
-		return retry(ctx, func(ctx context.Context) error { return step(ctx, repository.PartitionID(p)) })
+	answers := askAll(c, func(p partition.ID) (value T, err error) {
+		err = retry(ctx, func(ctx context.Context) (err error) {
+			if c.cfg.Layout().IsRetired(p) {
+				return errRetired
+			}
+			value, err = step(ctx, p)
+			return err
+		})
+		return value, err
 	})
-	failed, first := 0, 0
-	for p := len(errs) - 1; p >= 0; p-- {
-		if r, ok := errors.AsType[*refuse.Refusal](errs[p]); ok && r.Code == refuse.CodeUnauthenticated {
-			return r // the leader knows that the key has ended, so a repetition cannot help
-		}
-		if errs[p] != nil {
-			failed, first = failed+1, p
+	failed := slices.DeleteFunc(slices.Clone(answers), func(x answer[T]) bool { return x.err == nil })
+	if len(failed) == 0 {
+		return answers, nil
+	}
+	for _, x := range failed {
+		if r, ok := errors.AsType[*refuse.Refusal](x.err); ok && r.Code == refuse.CodeUnauthenticated {
+			return answers, r // the leader knows that the key has ended, so a repetition cannot help
 		}
 	}
-	if failed == 0 {
-		return nil
-	}
-	return &refuse.Refusal{
+	first := c.cfg.Layout().Number(failed[0].partition)
+	return answers, &refuse.Refusal{
 		Code: refuse.CodeUnavailable, RetryAfter: time.Second,
-		Message: fmt.Sprintf("%d of %d partitions %s (partition %d: %v); %s", failed, len(errs), failure, first, errs[first], remedy),
+		Message: fmt.Sprintf("%d of %d partitions %s (partition %d: %v); %s", len(failed), len(answers), failure, first, failed[0].err, remedy),
 	}
 }
 
-var errNoAnswer = errors.New("no answer in time")
+var (
+	errNoAnswer = errors.New("no answer in time")
+	errRetired  = errors.New("the partition has been split")
+)
 
 // retry calls attempt until it succeeds, is refused for good, or ctx ends. It returns the last error
 // that says more than that the time ran out.
@@ -62,7 +95,7 @@ func retry(ctx context.Context, attempt func(context.Context) error) error {
 			last = err
 		}
 		cancel()
-		if r, ok := errors.AsType[*refuse.Refusal](err); err == nil || ok && !r.Retriable() {
+		if r, ok := errors.AsType[*refuse.Refusal](err); err == nil || errors.Is(err, errRetired) || ok && !r.Retriable() {
 			return err
 		}
 		if !cadence.Sleep(ctx, retryDelay) {
@@ -82,13 +115,4 @@ func callLeader[Response any, Request interface {
 		return local(ctx, req)
 	}
 	return resp, err
-}
-
-// askAll calls ask once for each partition, all at the same time.
-func askAll[T any](c *Control, ask func(partition uint32) (T, error)) (answers []T, errs []error) {
-	answers = make([]T, len(c.cfg.Partitions))
-	return answers, parallel.Times(len(answers), func(p int) (err error) {
-		answers[p], err = ask(uint32(p))
-		return err
-	})
 }

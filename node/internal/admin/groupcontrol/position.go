@@ -34,11 +34,11 @@ func (c *Control) GetPosition(ctx context.Context, q *waystationv1.GetPositionRe
 		return &waystationv1.GetPositionResponse{}, err
 	}
 	out := &waystationv1.GetPositionResponse{Queued: true, Ahead: first.GetPosition().GetBehind(), AtLeast: first.GetCapped()}
-	answers, errs := askAll(c, func(p uint32) (*peerv1.AheadResponse, error) {
-		return c.callAhead(ctx, &peerv1.AheadRequest{Partition: p, Group: uint32(id), Position: first.GetPosition()})
+	answers := askAll(c, func(p repository.PartitionID) (*peerv1.AheadResponse, error) {
+		return c.callAhead(ctx, &peerv1.AheadRequest{Partition: uint32(p), Group: uint32(id), Position: first.GetPosition()})
 	})
-	for p, x := range answers {
-		out.Ahead, out.AtLeast = out.GetAhead()+x.GetPackets(), out.GetAtLeast() || x.GetCapped() || errs[p] != nil
+	for _, x := range answers {
+		out.Ahead, out.AtLeast = out.GetAhead()+x.value.GetPackets(), out.GetAtLeast() || x.value.GetCapped() || x.err != nil
 	}
 	if rate := c.cfg.DoneRate(id); rate > 0 {
 		out.Wait = durationpb.New(time.Duration(float64(out.GetAhead()) / rate * float64(time.Second)).Round(time.Second))

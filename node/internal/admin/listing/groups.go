@@ -6,6 +6,7 @@ import (
 
 	"github.com/waystation/waystation/actors/census"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -61,13 +62,12 @@ func (l *Listings) countEverywhere(ctx context.Context) (counts map[string]*peer
 	defer cancel()
 	q := &peerv1.CountGroupsRequest{Namespace: uint32(namespace.FromContext(ctx).ID)}
 	answers, _ := peers.Ask(ctx, l.cluster.Leaders(), peerv1.PeerClient.CountGroups, l.CountGroups, q)
-	counts, answered := map[string]*peerv1.CountedGroup{}, map[uint32]bool{}
+	counts, answered := map[string]*peerv1.CountedGroup{}, partition.NewCoverage(l.layout())
 	for _, a := range answers {
 		for _, p := range a.GetPartitions() {
-			if answered[p.GetId()] {
-				continue // its leadership has just moved
+			if !answered.AddOnce(p.GetId()) {
+				continue // its leadership has just moved, or it has just been split
 			}
-			answered[p.GetId()] = true
 			for _, g := range p.GetGroups() {
 				if sum := counts[g.GetName()]; sum != nil {
 					census.Add(sum, g)
@@ -77,7 +77,7 @@ func (l *Listings) countEverywhere(ctx context.Context) (counts map[string]*peer
 			}
 		}
 	}
-	return counts, l.unanswered(answered)
+	return counts, answered.MissingNumbers(l.layout())
 }
 
 // workerCounts counts a group's healthy workers, and its workers with an open circuit breaker.

@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/admin/flow"
@@ -43,25 +44,15 @@ type Listings struct {
 	// The field Flows must be set before the first request for a page of groups.
 	Flows *flow.Tracker
 
-	census     Census
-	cluster    Cluster
-	partitions int
+	census  Census
+	cluster Cluster
+	layout  func() partition.Layout
 
 	mu     sync.Mutex
 	tables map[namespace.ID]*groupTable
 }
 
-// New returns the Listings of a node in a cluster with this many partitions.
-func New(c Census, cluster Cluster, partitions int) *Listings {
-	return &Listings{census: c, cluster: cluster, partitions: partitions, tables: map[namespace.ID]*groupTable{}}
-}
-
-// unanswered lists the partitions that are not in answered.
-func (l *Listings) unanswered(answered map[uint32]bool) (list []uint32) {
-	for p := range uint32(l.partitions) {
-		if !answered[p] {
-			list = append(list, p)
-		}
-	}
-	return list
+// New returns the Listings of a node.
+func New(c Census, cluster Cluster, layout func() partition.Layout) *Listings {
+	return &Listings{census: c, cluster: cluster, layout: layout, tables: map[namespace.ID]*groupTable{}}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/enum"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -40,8 +41,8 @@ func (l *Listings) ListRepositories(ctx context.Context, q *waystationv1.ListRep
 	ctx, cancel := context.WithTimeout(ctx, RankTimeout)
 	defer cancel()
 	answers, _ := peers.Ask(ctx, l.cluster.Leaders(), peerv1.PeerClient.RankRepos, l.RankRepos, req)
-	rows, answered := mergeRankings(req, answers)
-	out := &waystationv1.ListRepositoriesResponse{Unanswered: l.unanswered(answered)}
+	rows, unanswered := l.mergeRankings(req, answers)
+	out := &waystationv1.ListRepositoriesResponse{Unanswered: unanswered}
 	if len(rows) == int(req.GetLimit()) { // the extra row only shows that there is another page
 		rows = rows[:len(rows)-1]
 		order := census.Order(req.GetOrder())
@@ -82,12 +83,10 @@ func (l *Listings) rankRequest(ctx context.Context, q *waystationv1.ListReposito
 	}, nil
 }
 
-func mergeRankings(q *peerv1.RankReposRequest, answers map[identity.NodeID]*peerv1.RankReposResponse) (rows []census.Row, answered map[uint32]bool) {
-	ranking, seen, answered := census.NewRanking(q), map[string]bool{}, map[uint32]bool{}
+func (l *Listings) mergeRankings(q *peerv1.RankReposRequest, answers map[identity.NodeID]*peerv1.RankReposResponse) (rows []census.Row, unanswered []uint32) {
+	ranking, seen, answered := census.NewRanking(q), map[string]bool{}, partition.NewCoverage(l.layout())
 	for _, a := range answers {
-		for _, p := range a.GetPartitions() {
-			answered[p] = true
-		}
+		answered.Add(a.GetPartitions()...)
 		for _, r := range a.GetRepos() {
 			if !seen[r.GetName()] { // two nodes answer for a partition whose leadership has just moved
 				seen[r.GetName()] = true
@@ -95,7 +94,7 @@ func mergeRankings(q *peerv1.RankReposRequest, answers map[identity.NodeID]*peer
 			}
 		}
 	}
-	return ranking.Rows(), answered
+	return ranking.Rows(), answered.MissingNumbers(l.layout())
 }
 
 // RankRepos implements peerv1.PeerServer.

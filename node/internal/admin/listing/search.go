@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/actors/census"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -34,15 +35,13 @@ func (l *Listings) SearchRepositories(ctx context.Context, q *waystationv1.Searc
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	answers, _ := peers.Ask(ctx, l.cluster.Leaders(), peerv1.PeerClient.SearchRepos, l.SearchRepos, req)
-	all, answered := &peerv1.SearchReposResponse{}, map[uint32]bool{}
+	all, answered := &peerv1.SearchReposResponse{}, partition.NewCoverage(l.layout())
 	for _, a := range answers {
 		census.MergeSearches(all, a, int(req.GetLimit()))
 	}
-	for _, p := range all.GetPartitions() {
-		answered[p] = true
-	}
+	answered.Add(all.GetPartitions()...)
 	return &waystationv1.SearchRepositoriesResponse{
-		Repos: all.GetRepos(), Cursor: base64.RawURLEncoding.EncodeToString([]byte(all.GetThrough())), Unanswered: l.unanswered(answered),
+		Repos: all.GetRepos(), Cursor: base64.RawURLEncoding.EncodeToString([]byte(all.GetThrough())), Unanswered: answered.MissingNumbers(l.layout()),
 	}, nil
 }
 

@@ -59,7 +59,7 @@ func (o *Overview) GetFigures(ctx context.Context, q *waystationv1.GetFiguresReq
 		}
 	}
 	for _, at := range slices.Sorted(maps.Keys(byTime)) {
-		p := merge(byTime[at], step, len(o.cfg.Relay.Partitions()))
+		p := merge(byTime[at], step, o.cfg.Relay.Layout().Count())
 		if confined {
 			p.Refused, p.Nodes = nil, 0
 		}

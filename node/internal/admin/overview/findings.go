@@ -85,7 +85,7 @@ func (o *Overview) check(ctx context.Context) (_ *check, keep time.Duration) {
 		c.unknown = append(c.unknown, "The disks, clocks and workers of these nodes are not checked, because the nodes do not answer or run an older version: "+strings.Join(silent, ", ")+".")
 	}
 	if n := len(x.unanswered); n > 0 {
-		c.unknown = append(c.unknown, fmt.Sprintf("The groups and repositories in %d of %d partitions are not checked, because no leader has reported on them.", n, len(o.cfg.Relay.Partitions())))
+		c.unknown = append(c.unknown, fmt.Sprintf("The groups and repositories in %d of %d partitions are not checked, because no leader has reported on them.", n, o.cfg.Relay.Layout().Count()))
 	}
 	lastBackupMs := int64(0)
 	for _, a := range x.answers {

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/diagnosis"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -25,8 +26,9 @@ const (
 )
 
 func clusterFindings(d *waystationv1.DescribeClusterResponse, lastBackupMs, nowMs int64) (list []*waystationv1.Finding) {
-	leaderless, lacking, all := 0, 0, len(d.GetPartitions())
-	for _, p := range d.GetPartitions() {
+	partitions := partition.Distinct(d.GetPartitions())
+	leaderless, lacking, all := 0, 0, len(partitions)
+	for _, p := range partitions {
 		if p.GetLeader() == "" {
 			leaderless++
 		} else if int(p.GetDurableCopies()) < len(p.GetVoters()) {

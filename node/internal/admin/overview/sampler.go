@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 )
 
@@ -45,7 +46,7 @@ type sampler struct {
 	receipts          metric.Counts
 	refusals          uint64
 	waited, processed map[string]metric.Counts // the histograms of the waiting times and the processing times, for each group
-	terms             []uint64                 // the raft term of each partition, or 0 if this node is not its leader
+	terms             map[partition.ID]uint64  // the raft term of each partition, or 0 if this node is not its leader
 
 	open    map[namespace.ID]*peerv1.Sample // each namespace's unfinished sample for the current step
 	openLed uint32                          // the lowest number of partitions that this node led during the current step
@@ -118,9 +119,10 @@ func (s *sampler) countCluster(total *peerv1.Sample) {
 	m, partitions := s.cfg.Member, s.cfg.Relay.Partitions()
 	c := m.Contact()
 	total.Nodes, total.NodesUp, total.Leaderless = uint32(1+c.Others), uint32(1+min(len(c.Heard), c.Others)), uint32(len(c.Leaderless))
-	terms := make([]uint64, len(partitions))
-	for i, p := range partitions {
-		if terms[i], _ = p.Leading(); terms[i] != 0 && s.terms != nil && terms[i] == s.terms[i] {
+	terms := make(map[partition.ID]uint64, len(partitions))
+	for _, p := range partitions {
+		id := p.ID()
+		if terms[id], _ = p.Leading(); terms[id] != 0 && terms[id] == s.terms[id] {
 			total.Led++
 		}
 		if m.LacksCopy(p.Group()) {

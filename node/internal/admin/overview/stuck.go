@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
@@ -45,21 +46,17 @@ func (groups inspectedGroups) add(x *peerv1.InspectedGroup) {
 func (o *Overview) inspectEverywhere(ctx context.Context, q *peerv1.InspectRequest) *inspection {
 	ctx, cancel := context.WithTimeout(ctx, o.cfg.Member.Allow(askTimeout))
 	defer cancel()
-	x, answered := &inspection{groups: inspectedGroups{}}, map[uint32]bool{}
+	x, answered := &inspection{groups: inspectedGroups{}}, partition.NewCoverage(o.cfg.Relay.Layout())
 	x.answers, _ = peers.Ask(ctx, o.running(), peerv1.PeerClient.Inspect, o.Inspect, q, grpc.MaxCallRecvMsgSize(maxAnswerBytes))
 	for _, a := range x.answers {
-		for _, p := range a.GetPartitions() {
-			answered[p] = true
+		if !answered.AddSum(a.GetPartitions()) {
+			continue
 		}
 		for _, g := range a.GetGroups() {
 			x.groups.add(g)
 		}
 	}
-	for p := range uint32(len(o.cfg.Relay.Partitions())) {
-		if !answered[p] {
-			x.unanswered = append(x.unanswered, p)
-		}
-	}
+	x.unanswered = answered.MissingNumbers(o.cfg.Relay.Layout())
 	for _, g := range x.groups {
 		slices.SortFunc(g.Lanes, compareLanes)
 		// Remove duplicates, because both the old and the new leader may report a partition after a leader change.

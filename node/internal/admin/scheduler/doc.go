@@ -11,4 +11,6 @@
 //     older revisions than it has seen, and a change returns only once all partitions have seen it.
 //   - If a change moves a schedule to another partition, the old partition's leader first raises its
 //     revision, and then hands the last time over through meta. The new partition waits for that.
+//
+// heirs.go keeps these rules when a partition is split.
 package scheduler

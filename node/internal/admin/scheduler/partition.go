@@ -86,11 +86,12 @@ func (p *partitionRunner) load(term uint64, schedules *meta.Schedules) {
 	if p.zones == nil {
 		p.zones = zones{}
 	}
+	layout := p.cfg.Layout()
 	for _, s := range schedules.List {
-		switch id := uint16(p.partition.ID()); {
-		case s.Moving && s.From == id:
+		switch {
+		case s.Moving && layout.Descends(p.partition.ID(), repository.PartitionID(s.From)):
 			p.leaving = append(p.leaving, s)
-		case s.Moving || s.Partition != id:
+		case s.Moving || !p.publishes(layout, s):
 		case known[s] != nil:
 			p.entries = append(p.entries, known[s])
 		default:
@@ -281,14 +282,23 @@ func (p *partitionRunner) handOver(ctx context.Context) error {
 	if err := p.sync(ctx, nil); err != nil {
 		return err
 	}
+	var inherited []*meta.Schedule
 	for _, s := range p.leaving {
+		if s.From != uint16(p.partition.ID()) {
+			inherited = append(inherited, s)
+			continue
+		}
 		last, err := p.lastTime(s)
 		if err == nil {
-			err = p.cfg.HandOver(ctx, meta.HandOverSchedule{Name: s.Name, ID: s.ID, Version: s.Version, LastMs: last.AtMs, LastLocal: last.Local})
+			err = p.handOverTime(ctx, s, last)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return p.handOverForHeirs(ctx, inherited)
+}
+
+func (p *partitionRunner) handOverTime(ctx context.Context, s *meta.Schedule, last schedule.Time) error {
+	return p.cfg.HandOver(ctx, meta.HandOverSchedule{Name: s.Name, ID: s.ID, Version: s.Version, LastMs: last.AtMs, LastLocal: last.Local})
 }

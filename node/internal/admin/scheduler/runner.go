@@ -3,6 +3,7 @@ package scheduler
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"math"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/metric"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // Partition is a partition on this node. *actors.Partition implements it.
@@ -29,11 +31,16 @@ type Partition interface {
 
 // RunnerConfig has what a Runner needs from its node.
 type RunnerConfig struct {
-	Partitions []Partition
+	// Layout returns the cluster's partitions, and Partition this node's object for one of them.
+	Layout    func() partition.Layout
+	Partition func(repository.PartitionID) Partition
 	// View returns this node's view of meta, which may be outdated.
 	View func() *meta.View
 	// HandOver is meta.Calls.HandOverSchedule.
 	HandOver func(context.Context, meta.HandOverSchedule) error
+	// Fence and LastTimes are as in [Cluster].
+	Fence     func(ctx context.Context, revision uint64) error
+	LastTimes func(ctx context.Context, list []*meta.Schedule) map[uint64]repository.ScheduleTime
 	// NowMs returns log time.
 	NowMs func() int64
 	// NamespaceName names a namespace in the log.
@@ -82,13 +89,16 @@ func (r *Runner) Notify() {
 func (r *Runner) Run(ctx context.Context) {
 	var passes sync.WaitGroup
 	defer passes.Wait()
-	idle, finished := map[*partitionRunner]bool{}, make(chan *partitionRunner, len(r.cfg.Partitions))
-	for _, p := range r.cfg.Partitions {
-		idle[&partitionRunner{Runner: r, partition: p}] = true
-	}
+	idle, finished := map[*partitionRunner]bool{}, make(chan *partitionRunner, 2*partition.MaxCount)
+	var unknown repository.PartitionID // the lowest id without a partitionRunner
 	timer := time.NewTimer(maxSleep)
 	defer timer.Stop()
 	for ctx.Err() == nil {
+		layout := r.cfg.Layout()
+		for unknown = max(unknown, layout.NextParent()); unknown < layout.End(); unknown++ {
+			idle[&partitionRunner{Runner: r, partition: r.cfg.Partition(unknown)}] = true
+		}
+		maps.DeleteFunc(idle, func(p *partitionRunner, _ bool) bool { return layout.IsRetired(p.partition.ID()) })
 		schedules, nowMs, wakeMs := &r.cfg.View().Schedules, r.cfg.NowMs(), int64(never)
 		for p := range idle {
 			switch term, leads := p.partition.Leading(); {

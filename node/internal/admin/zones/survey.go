@@ -59,7 +59,7 @@ func NewSurvey(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse,
 	s := &Survey{CopyCounter: member.CopyCounter{View: v, Reports: reports}, replication: replication, members: v.Members()}
 	slices.SortFunc(s.members, func(a, b meta.Node) int { return cmp.Compare(a.Name, b.Name) })
 	s.links = s.surveyLinks()
-	for g := range storage.RaftGroupID(v.Cluster.Partitions) + 1 {
+	for _, g := range v.Cluster.LiveGroups() {
 		s.groups = append(s.groups, s.surveyGroup(g))
 	}
 	return s

@@ -16,23 +16,25 @@ import (
 
 	"github.com/waystation/waystation/actors/timing"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
-// Tracer returns the tracer of a node, or nil if e is nil.
-func (e *Exporter) Tracer(names namespace.Names) timing.Tracer {
+// Tracer returns the tracer of a node, or nil if e is nil. number returns the number under which users know a partition.
+func (e *Exporter) Tracer(names namespace.Names, number func(partition.ID) int) timing.Tracer {
 	if e == nil {
 		return nil
 	}
-	return &tracer{e: e, spans: e.provider.Tracer("github.com/waystation/waystation/node"), names: names}
+	return &tracer{e: e, spans: e.provider.Tracer("github.com/waystation/waystation/node"), names: names, number: number}
 }
 
 // tracer records the spans of sampled packets. Each partition leader decides by itself whether a packet is sampled. All leaders decide
 // alike, because the decision depends only on the packet's traceparent.
 type tracer struct {
-	e     *Exporter
-	spans trace.Tracer
-	names namespace.Names
+	e      *Exporter
+	spans  trace.Tracer
+	names  namespace.Names
+	number func(partition.ID) int
 }
 
 func withParent(traceparent string) context.Context {
@@ -125,7 +127,7 @@ func (t *tracer) attributes(s *timing.Span) []attribute.KeyValue {
 		attribute.String("messaging.operation.name", string(s.Stage)),
 		attribute.String("messaging.operation.type", operation),
 		attribute.String("messaging.destination.name", repo),
-		attribute.String("messaging.destination.partition.id", strconv.Itoa(int(s.Partition))),
+		attribute.String("messaging.destination.partition.id", strconv.Itoa(t.number(s.Partition))),
 		attribute.String("messaging.message.id", s.Packet.ID),
 		attribute.Int("messaging.message.body.size", s.Packet.Bytes),
 		attribute.String("messaging.consumer.group.name", namespace.Plain(s.Group)),
