@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -35,15 +36,22 @@ type PartitionInfo struct {
 
 // ClusterInfo is the result of [Client.Cluster].
 type ClusterInfo struct {
-	ClusterID  string
-	Name       string
-	Nodes      []NodeInfo
+	ClusterID string
+	Name      string
+	Nodes     []NodeInfo
+	// Partitions has one element for each of the equal ranges of hashes. While the cluster doubles its partitions, one that is
+	// not split yet is listed twice, with the same ID. [ClusterInfo.DistinctPartitions] leaves out the repetitions.
 	Partitions []PartitionInfo
 	// HashSeed is the seed of the hash that maps repositories to partitions. See
 	// DescribeClusterResponse in waystation.proto.
 	HashSeed uint64
 	// Events are the latest incidents that the nodes report, oldest first.
 	Events []ClusterEvent
+}
+
+// DistinctPartitions returns each partition once.
+func (c *ClusterInfo) DistinctPartitions() []PartitionInfo {
+	return slices.CompactFunc(slices.Clone(c.Partitions), func(a, b PartitionInfo) bool { return a.ID == b.ID })
 }
 
 // ClusterEvent is an incident that an operator should know about.

@@ -223,7 +223,7 @@ func (r *testRun) dial(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
-	r.figures.Nodes, r.figures.Partitions = len(cluster.Nodes), len(cluster.Partitions)
+	r.figures.Nodes, r.figures.Partitions = len(cluster.Nodes), len(cluster.DistinctPartitions())
 	for _, node := range cluster.Nodes {
 		if node.HTTP != "" {
 			r.httpTargets = append(r.httpTargets, node.HTTP)

@@ -6,8 +6,10 @@ export type Partition = Schemas["Partition"];
 export type Zone = Schemas["Zone"];
 
 /** This call is expensive because it queries every node, so only the Cluster page uses it. */
-export function describeCluster(signal: AbortSignal) {
-  return call("DescribeCluster", { signal, namespace: "" });
+export async function describeCluster(signal: AbortSignal): Promise<Cluster> {
+  const cluster = await call("DescribeCluster", { signal, namespace: "" });
+  // In the middle of a doubling, a partition that is not split yet is listed twice.
+  return { ...cluster, partitions: cluster.partitions.filter(({ id }, i, all) => id !== all[i - 1]?.id) };
 }
 
 export function drainNode(node: string, undo: boolean) {

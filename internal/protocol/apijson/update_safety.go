@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -67,9 +68,10 @@ func MayUpdate(r *waystationv1.DescribeClusterResponse) bool {
 
 // partitionRisk returns the most serious reason in the partitions not to stop a node, or "".
 func partitionRisk(r *waystationv1.DescribeClusterResponse, minCopies int) string {
-	all, moving := len(r.GetPartitions()), r.GetMoving() != ""
+	partitions := partition.Distinct(r.GetPartitions())
+	all, moving := len(partitions), r.GetMoving() != ""
 	var leaderless, missingCopy, tooFewCopies int
-	for _, p := range r.GetPartitions() {
+	for _, p := range partitions {
 		moving = moving || p.GetMoving() != ""
 		switch copies := int(p.GetDurableCopies()); {
 		case p.GetLeader() == "":

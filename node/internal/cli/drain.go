@@ -147,7 +147,7 @@ func (d *drainWatcher) report(r *waystationv1.DescribeClusterResponse, x *waysta
 	if holds == 0 && countLeaderless(r) > 0 {
 		return false // a partition without a known leader may still be on the node
 	}
-	now := drainProgress{Node: x.GetName(), Leaders: int(x.GetLeaders()), Holds: holds, Partitions: len(r.GetPartitions()), Done: holds == 0}
+	now := drainProgress{Node: x.GetName(), Leaders: int(x.GetLeaders()), Holds: holds, Partitions: len(partitionsOf(r)), Done: holds == 0}
 	if now != d.last {
 		first := d.last == drainProgress{}
 		if d.last = now; first {
@@ -180,7 +180,7 @@ func (d *drainWatcher) timeoutError(r *waystationv1.DescribeClusterResponse, x *
 		why = " (" + command.Printable(moves[0]) + ")"
 	}
 	return fmt.Errorf("%s still holds %d of %d partitions after %v%s: the drain continues; see `nodes`, or `drain %s --undo`",
-		x.GetName(), partitionsOn(r, x), len(r.GetPartitions()), d.wait, why, x.GetName())
+		x.GetName(), partitionsOn(r, x), len(partitionsOf(r)), d.wait, why, x.GetName())
 }
 
 func findNode(r *waystationv1.DescribeClusterResponse, name string) *waystationv1.Node {
@@ -196,7 +196,7 @@ func findNode(r *waystationv1.DescribeClusterResponse, name string) *waystationv
 // learner.
 func partitionsOn(r *waystationv1.DescribeClusterResponse, x *waystationv1.Node) int {
 	n := 0
-	for _, p := range r.GetPartitions() {
+	for _, p := range partitionsOf(r) {
 		if slices.Contains(p.GetVoters(), x.GetId()) || slices.Contains(p.GetLearners(), x.GetId()) {
 			n++
 		}

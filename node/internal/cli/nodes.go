@@ -43,7 +43,7 @@ func movesOf(r *waystationv1.DescribeClusterResponse) (moves []string) {
 	if m := r.GetMoving(); m != "" {
 		moves = append(moves, m)
 	}
-	for _, p := range r.GetPartitions() {
+	for _, p := range partitionsOf(r) {
 		if m := p.GetMoving(); m != "" {
 			moves = append(moves, m)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/apijson"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/command"
@@ -64,8 +65,13 @@ func describeUntil(ctx context.Context, n *command.Conn, wait time.Duration,
 	}
 }
 
+// partitionsOf returns each partition once, also in the middle of a doubling.
+func partitionsOf(r *waystationv1.DescribeClusterResponse) []*waystationv1.Partition {
+	return partition.Distinct(r.GetPartitions())
+}
+
 func countLeaderless(r *waystationv1.DescribeClusterResponse) (n int) {
-	for _, p := range r.GetPartitions() {
+	for _, p := range partitionsOf(r) {
 		if p.GetLeader() == "" {
 			n++
 		}
@@ -90,7 +96,7 @@ const slowCommand = 250 * time.Millisecond
 
 func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	fmt.Fprintf(w, "cluster\t%s (%s)\n", r.GetName(), r.GetClusterId())
-	fmt.Fprintf(w, "partitions\t%d, %d without a leader\n", len(r.GetPartitions()), countLeaderless(r))
+	fmt.Fprintf(w, "partitions\t%d, %d without a leader\n", len(partitionsOf(r)), countLeaderless(r))
 	if len(r.GetPartitions()) > 0 {
 		copies := fmt.Sprint(minDurableCopies(r))
 		if copies == "0" && countLeaderless(r) > 0 { // only a partition's leader knows the number of copies
@@ -114,7 +120,7 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 	if names := recentEvents(r.GetEvents(), time.Now()); names != "" {
 		fmt.Fprintf(w, "last hour\t%s: see `nodes`\n", names)
 	}
-	for _, p := range r.GetPartitions() {
+	for _, p := range partitionsOf(r) {
 		if took := time.Duration(p.GetBusyMs()) * time.Millisecond; took >= slowCommand {
 			fmt.Fprintf(w, "busy\tpartition %d: one command took %v within the last minute, and all its repositories waited\n", p.GetId(), took)
 		}

@@ -199,7 +199,7 @@ func (d *zoneDrainWatcher) report(r *waystationv1.DescribeClusterResponse) (done
 		return false, fmt.Errorf("zones drain: the drain continues, but the node at %s cannot show it: update that node", d.cmd.Node.Addr)
 	}
 	before := d.last
-	d.last = zoneDrainProgress{Zone: d.zone, Leaders: int(findZone(r, d.zone).GetLeaders()), Partitions: len(r.GetPartitions())}
+	d.last = zoneDrainProgress{Zone: d.zone, Leaders: int(findZone(r, d.zone).GetLeaders()), Partitions: len(partitionsOf(r))}
 	d.last.Done = d.last.Leaders == 0 && countLeaderless(r) == 0 // a node in the zone could still win a pending election
 	if d.last.Done || d.last == before {
 		return d.last.Done, nil

@@ -99,7 +99,7 @@ func (w *EmptyWatcher) poll(ctx context.Context, asked bool) {
 		if !w.outageReported {
 			w.outageReported = true
 			if err == nil {
-				err = fmt.Errorf("%d of %d partitions have no leader", missing, len(info.Partitions))
+				err = fmt.Errorf("%d of %d partitions have no leader", missing, len(info.DistinctPartitions()))
 			}
 			fmt.Fprintf(w.Stderr, "waystation: the worker cannot get packets at the moment: %v; see `status`\n", err)
 		}
@@ -152,7 +152,7 @@ func partitionsWithoutLeader(info *client.ClusterInfo) (n int) {
 	if info == nil {
 		return 0
 	}
-	for _, p := range info.Partitions {
+	for _, p := range info.DistinctPartitions() {
 		if p.Leader == "" {
 			n++
 		}
