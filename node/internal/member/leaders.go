@@ -35,7 +35,7 @@ type nodeAddresses struct {
 // writer.
 type leaderTable struct {
 	mu         sync.Mutex
-	partitions []leadership    // indexed by partition
+	partitions []leadership    // indexed by partition id; every split makes it longer
 	nodes      []nodeAddresses // in the order of meta's view
 	changed    chan struct{}
 }
@@ -53,7 +53,7 @@ func (l *leaderTable) set(partitions []leadership, nodes []nodeAddresses) {
 	l.changed = make(chan struct{})
 }
 
-// Leader returns the node that leads a partition.
+// Leader returns the node that leads a partition. A partition that has been split has no leader.
 func (m *Member) Leader(partition uint16) (identity.NodeID, bool) {
 	n, _, ok := m.LeaderIn(partition)
 	return n, ok
@@ -70,7 +70,7 @@ func (m *Member) LeaderIn(partition uint16) (n identity.NodeID, term uint64, ok 
 	return l.partitions[partition].node, l.partitions[partition].term, true
 }
 
-// LeadersChanged returns a channel that is closed when a partition's leader or a node's address
+// LeadersChanged returns a channel that is closed when the layout, a partition's leader or a node's address
 // changes. Addresses count because a restarted node can become leader before its new address is
 // known.
 func (m *Member) LeadersChanged() <-chan struct{} {
@@ -96,8 +96,13 @@ func (m *Member) leaderTableLoop() {
 		v, hasRemoteGroups := p.Meta.View(), false
 		reported := reports.leaders(v)
 		partitions = partitions[:0]
-		for i := range v.Cluster.Partitions {
-			g := meta.RaftGroupOf(i)
+		layout := v.Cluster.Layout()
+		for id := range layout.End() {
+			if layout.IsRetired(id) { // its raft group may still run, but serves nothing
+				partitions = append(partitions, leadership{})
+				continue
+			}
+			g := meta.RaftGroupOf(id)
 			n, here := m.leaderOf(p, v, g)
 			if !here {
 				n, hasRemoteGroups = reported[g], true
