@@ -21,7 +21,7 @@ type ID uint16
 //	           Splits 2:  |   2   |   3   |   4   |   5   |
 //	           Splits 3:  | 6 | 7 |   3   |   4   |   5   |
 type Layout struct {
-	// Initial is the number of partitions with which the cluster was created. It is at least 1.
+	// Initial is the number of partitions with which the cluster was created. The zero Layout has no partitions.
 	Initial int
 	// Splits is the number of partitions that have been split.
 	Splits int
@@ -140,6 +140,9 @@ func (l Layout) Number(id ID) int {
 
 // generation returns the number of partitions whose range is as wide as that of id, and the lowest id among them.
 func (l Layout) generation(id ID) (size, first int) {
+	if l.Initial == 0 { // the cluster is not created yet
+		return 0, 0
+	}
 	size = l.Initial << (bits.Len(uint(int(id)/l.Initial+1)) - 1)
 	return size, size - l.Initial
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/node/internal/admin"
 	"github.com/waystation/waystation/node/internal/admin/listing"
+	"github.com/waystation/waystation/node/internal/admin/split"
 	"github.com/waystation/waystation/node/internal/backup/copies"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/node/internal/route"
@@ -104,7 +105,8 @@ func (n *node) packShare() func() float64 {
 
 func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c := actors.DefaultConfig()
-	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
+	c.Partitions, c.Splits, c.HashSeed = int(b.Partitions), int(n.meta.View().Cluster.Splits), b.HashSeed
+	c.OnSeal = func(repository.PartitionID) { n.splitter.Notify() }
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName, func(id repository.PartitionID) int { return n.relay.Layout().Number(id) })
@@ -119,6 +121,13 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	}
 	for _, p := range n.relay.Partitions() { // log time must never decrease, even if the wall clock was set back
 		n.clock.Raise(repository.Read(p, (*repository.View).LogTime))
+	}
+	n.splitter, err = split.New(split.Config{
+		Self: n.stores.id.Node, Meta: n.meta, Calls: n.calls, Member: n.member, Engine: n.engine, Relay: n.relay,
+		Log: n.stores.log, State: n.stores.state, CheckSpace: n.disk.checkSplitSpace, Logger: n.logger,
+	})
+	if err != nil {
+		return err
 	}
 	if err := n.startAdmin(b, in); err != nil {
 		return err

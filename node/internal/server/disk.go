@@ -163,6 +163,14 @@ func (d *diskMonitor) checkSnapshotSpace(bytes int64) error {
 	return nil
 }
 
+// checkSplitSpace returns an error if copying that many more bytes of a partition would use the reserve.
+func (d *diskMonitor) checkSplitSpace(bytes int64) error {
+	if free, known := d.measure(d.dir); known && free-bytes < d.reserve {
+		return fmt.Errorf("the copy needs %d MiB more, but only %d MiB are free above --disk-reserve: free disk space", bytes/mib+1, max(free-d.reserve, 0)/mib)
+	}
+	return nil
+}
+
 // reserveForSnapshot returns how much of the reserve a snapshot may use, because it may let the node free its old files.
 func (d *diskMonitor) reserveForSnapshot() int64 { return max(d.free.Load()/2, 0) }
 

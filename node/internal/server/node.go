@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/admin"
+	"github.com/waystation/waystation/node/internal/admin/split"
 	"github.com/waystation/waystation/node/internal/httpapi"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/node/internal/route"
@@ -48,6 +49,7 @@ type node struct {
 	toolWaits     httpapi.ToolWaits
 	census        *census.Census
 	admin         *admin.Admin
+	splitter      *split.Splitter
 	disk          *diskMonitor
 	admission     *admissionControl
 	reclaimer     atomic.Pointer[spillReclaimer] // nil until the disk tasks run
@@ -120,10 +122,11 @@ func openNode(ctx context.Context, in *instance, mc member.Config) (_ *node, err
 	if err = n.registerMetrics(in.registry, in.resources); err != nil {
 		return nil, err
 	}
+	n.meta.Watch(n.followLayout) // first, so that the other watchers find the new partitions
 	n.member.Run(member.Callbacks{
 		RegisterServices: n.registerPeerServices, Machine: n.stateMachine, DiskFree: n.disk.free.Load, Events: n.latestEvents, Insecure: n.security.exposure,
 		ShouldResign: func() bool { return n.resigned.Load() || n.clock.Skewed() || n.disk.full() }, Problem: n.problem, SaveLostEntries: n.saveLostPackets,
-		Stopping: n.stopProgress, DiskCapacity: n.disk.capacity,
+		Stopping: n.stopProgress, DiskCapacity: n.disk.capacity, HeldBySplit: n.splitter.Holds,
 	})
 	n.meta.Watch(func(*meta.View) { cadence.Wake(n.changed); n.admin.Schedules.Notify(); n.security.gate.Notify() })
 	background, stop := context.WithCancel(context.Background())
@@ -135,6 +138,7 @@ func openNode(ctx context.Context, in *instance, mc member.Config) (_ *node, err
 	}
 	n.tasks.Go(func() { n.reconcileLoop(background) })
 	n.tasks.Go(func() { n.startDuringOutage(background) })
+	n.tasks.Go(func() { n.splitter.Run(background) })
 	n.startDiskTasks(background, in.hooks)
 	// Before the node is ready, because it may lead some partitions while another has no majority.
 	n.tasks.Go(func() { n.admin.Run(background) })
@@ -184,6 +188,14 @@ func (n *node) reportDamage(d storage.Damage) {
 	if e := n.startedEngine.Load(); e != nil {
 		e.ReportDamage(d)
 	}
+}
+
+// followLayout passes meta's layout to the relay. It runs in the apply loop.
+func (n *node) followLayout(v *meta.View) {
+	if err := n.relay.SetLayout(v.Cluster.Layout()); err != nil {
+		n.logger.Error("the new partitions are not used", slog.Any("error", err))
+	}
+	n.splitter.Notify()
 }
 
 // stateMachine returns the state machine of a partition's raft group.

@@ -12,6 +12,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/admin"
+	"github.com/waystation/waystation/node/internal/admin/split"
 	"github.com/waystation/waystation/node/internal/api"
 	"github.com/waystation/waystation/node/internal/httpapi"
 	"github.com/waystation/waystation/node/internal/member"
@@ -29,6 +30,7 @@ type peerService struct {
 	*admin.PeerService
 	*httpapi.ToolWaits
 	loanService
+	*split.Splitter
 }
 
 // loanService answers the requests of other nodes to borrow part of a group's limits: its rate, its budget or its packets in flight.
@@ -69,7 +71,7 @@ func (n *node) registerPeerServices(s *grpc.Server) {
 	health := api.NewHealth(func() error { return nil })
 	health.Ready()
 	n.peers = n.router.Register(s, n.admin, health)
-	peers.Register(keyChecker{s, n, access.NewRules()}, peerService{Service: n.member.Service(), routeService: n.peers, PeerService: n.admin.Peer, ToolWaits: &n.toolWaits, loanService: loanService{n.delivery}})
+	peers.Register(keyChecker{s, n, access.NewRules()}, peerService{Service: n.member.Service(), routeService: n.peers, PeerService: n.admin.Peer, ToolWaits: &n.toolWaits, loanService: loanService{n.delivery}, Splitter: n.splitter})
 }
 
 // keyChecker registers the peer service, and checks the client's key again in each forwarded call that needs a permission. The forwarding
