@@ -68,9 +68,9 @@ func TestMetronomeRingsForTheEarliest(t *testing.T) {
 }
 
 func TestEntrySizeFollowsLoad(t *testing.T) {
-	r := &Relay{cfg: Config{EntryBytes: 1000, EntryPackets: 4096}}
+	r := &Relay{cfg: Config{Partitions: 3, EntryBytes: 1000, EntryPackets: 4096}}
 	p, other, followed := &Partition{relay: r}, &Partition{}, &Partition{}
-	r.partitions = []*Partition{p, other, followed}
+	r.partitions.Create = func(id repository.PartitionID) *Partition { return []*Partition{p, other, followed}[id] }
 	for awake, want := range map[int]int{0: 4096, 16: 4096, 32: 2048, 5000: 64} {
 		p.loop.activeGroups = awake
 		testkit.Equal(t, fmt.Sprint("packets with groups: ", awake), p.maxEntryPackets(), want)

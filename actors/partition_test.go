@@ -210,6 +210,8 @@ type recordingListener struct {
 
 func (l *recordingListener) LeaderStarted(p *Partition, term uint64) { l.note(p, term, "leads") }
 
+func (l *recordingListener) Retired(p *Partition) { l.note(p, 0, "retires") }
+
 func (l *recordingListener) LeaderStopped(p *Partition, term uint64) { l.note(p, term, "stops") }
 
 func (l *recordingListener) note(p *Partition, term uint64, what string) {

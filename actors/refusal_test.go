@@ -86,7 +86,7 @@ func TestOverloadNamesRepositoryAndFlag(t *testing.T) {
 }
 
 func TestBacklogMessagesAreBounded(t *testing.T) {
-	p := testkit.Must(newPartition(&Relay{}, 0, actorstest.NewState()))
+	p := newPartition(&Relay{cfg: testConfig()}, 0)
 	for i := range 1025 {
 		_ = p.backlogRefusal(fmt.Append(nil, i), 1, 1)
 	}

@@ -165,7 +165,7 @@ func TestEveryFailedReadOfAStateIsReturned(t *testing.T) {
 }
 
 func TestInstalledStateHasItsIDsLoaded(t *testing.T) {
-	r := &Relay{idLoadWanted: make(chan struct{}, 1)}
-	testkit.Equal(t, "error", testkit.Must(newPartition(r, 0, actorstest.NewState())).Installed(), nil)
+	r := &Relay{cfg: testConfig(), state: actorstest.NewState(), idLoadWanted: make(chan struct{}, 1)}
+	testkit.Equal(t, "error", newPartition(r, 0).Installed(), nil)
 	testkit.Equal(t, "requests to load the ids", len(r.idLoadWanted), 1)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/applied"
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -84,7 +85,7 @@ func (p *partition) complete(repo string, n uint32) {
 func TestASlowSurveyIsAwaitedBrieflyAndThenRests(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		p := newPartition(t)
-		c := New([]*partition{p}, func() int64 { return 5000 })
+		c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 5000 })
 		defer c.Stop()
 		oldest := func(wait time.Duration) int64 {
 			ctx, cancel := context.WithTimeout(t.Context(), wait)
@@ -119,7 +120,7 @@ func TestASlowSurveyIsAwaitedBrieflyAndThenRests(t *testing.T) {
 // Pages of any size, in each order, are the sorted list of all repositories.
 func TestPagesOfARanking(t *testing.T) {
 	p, random := newPartition(t), rand.New(rand.NewPCG(1, 2))
-	c := New([]*partition{p}, func() int64 { return 0 })
+	c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 0 })
 	defer c.Stop()
 	p.recent = map[string]uint64{}
 	var all []Row
@@ -195,7 +196,7 @@ func TestRateOfAGroupOmitsOtherRepositories(t *testing.T) {
 		e.AddSetGroup(&g)
 	})
 	p.recent = map[string]uint64{"acme/api": 1, "other": 9}
-	c := New([]*partition{p}, func() int64 { return 0 })
+	c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 0 })
 	defer c.Stop()
 	rows, _, err := c.Repos(t.Context(), &peerv1.RankReposRequest{Order: uint32(ByRate), Group: 2, Limit: 5})
 	testkit.Equal(t, "rows", []any{rows, err}, []any{[]Row{{Repo: "acme/api", LastMinute: 1}}, nil})

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/repository"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
@@ -16,7 +17,7 @@ type follower struct{ Partition }
 func (follower) Leading() (uint64, bool) { return 0, false }
 
 func TestASearchEndsItsStepsOnlyAtNamesThatTheKeyReaches(t *testing.T) {
-	partitions := []Partition{newPartition(t), newPartition(t)}
+	partitions := actorstest.Partitions[Partition]{newPartition(t), newPartition(t)}
 	for i := range 1500 {
 		partitions[i%5%2].(*partition).publish(1, fmt.Sprintf("%02d/%02d", i/100, i%100), 1)
 	}

@@ -20,7 +20,7 @@ func (d *deliveryHarness) auditDelivery() {
 		return len(p.barriers)+len(p.commands.calls)+len(p.grants.calls)+len(p.settles.calls) > 0
 	})
 	led := 0
-	for _, k := range d.service.leaders {
+	for _, k := range d.service.liveLeaders() {
 		d.auditLeader(k, idle)
 		if k.isLeading() {
 			led++
@@ -36,10 +36,10 @@ func (d *deliveryHarness) auditDelivery() {
 
 func (d *deliveryHarness) auditLeader(k *partitionLeader, idle bool) {
 	stored := map[laneKey]repository.Token{}
-	_ = d.taps[k.index].Partition.View(func(m *repository.View) error {
+	_ = d.taps[k.id].Partition.View(func(m *repository.View) error {
 		return m.Leases(func(x repository.Lease) bool { stored[laneKey{x.Group, x.Repo}] = x.Token; return true })
 	})
-	term, _ := d.taps[k.index].Leading()
+	term, _ := d.taps[k.id].Leading()
 	now := k.service.mono()
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -73,10 +73,10 @@ func (d *deliveryHarness) auditLeader(k *partitionLeader, idle bool) {
 func (d *deliveryHarness) auditLanes(g *consumerGroup) {
 	var priorities [repository.Priorities]int
 	ready, aside, busy := 0, 0, g.hasWorkers()
-	for i, k := range d.service.leaders {
+	for _, k := range d.service.liveLeaders() {
 		k.mu.Lock()
 		w := k.windows[g.id]
-		d.require(g.windows[i].Load() == w, "group and keeper have the same window")
+		d.require(g.windows.Load(k.id) == w, "group and keeper have the same window")
 		d.require(w != nil || !busy || !k.serving, "a group with workers has a window")
 		if w != nil {
 			queued := 0

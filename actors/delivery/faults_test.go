@@ -126,13 +126,13 @@ func TestConstructorsReportFaults(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	for n := 1; ; n++ {
 		reg := &actorstest.FailingRegistry{Registry: prometheus.NewRegistry(), N: n}
-		_, err := New(DefaultConfig(), []Partition{}, nil, nil, log, reg)
+		_, err := New(DefaultConfig(), actorstest.Partitions[Partition]{}, nil, log, reg)
 		if reg.N > 0 {
 			break
 		}
 		testkit.Equal(t, fmt.Sprint("delivery fails with collector ", n), errors.Is(err, errors.ErrUnsupported), true)
 	}
-	testkit.Equal(t, "delivery refuses its settings", testkit.ErrorOf(New(Config{}, []Partition{}, nil, nil, log, prometheus.NewRegistry())) != nil, true)
+	testkit.Equal(t, "delivery refuses its settings", testkit.ErrorOf(New(Config{}, actorstest.Partitions[Partition]{}, nil, log, prometheus.NewRegistry())) != nil, true)
 }
 
 func TestHungVariantWorkerIsReplaced(t *testing.T) {

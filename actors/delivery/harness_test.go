@@ -79,6 +79,14 @@ type deliveryHarness struct {
 	nudges  bool // see auditSessions
 }
 
+// tappedRelay provides a relay's partitions through their taps.
+type tappedRelay struct {
+	*actors.Relay
+	d *deliveryHarness
+}
+
+func (r tappedRelay) Partition(id repository.PartitionID) *partitionTap { return r.d.taps[id] }
+
 // harnessSettings are the settings that a test may change.
 type harnessSettings struct {
 	relay    actors.Config
@@ -105,12 +113,12 @@ func deliveryHarnessOver(t testing.TB, state *storage.State, change func(*harnes
 		}
 		d.groups = &testGroups{h: h, byName: map[string]repository.GroupConfig{}}
 		logger := slog.New(slog.NewTextHandler(h.log, nil))
-		service, err := New(set.delivery, d.taps, h.relay.PartitionOf, d.groups, logger, h.registry)
+		service, err := New(set.delivery, tappedRelay{h.relay, d}, d.groups, logger, h.registry)
 		if err != nil {
 			t.Fatalf("new delivery: %v", err)
 		}
 		d.service = service
-		if d.queries, err = query.New(set.query, d.taps, h.relay.PartitionOf, service, logger, h.registry); err != nil {
+		if d.queries, err = query.New(set.query, tappedRelay{h.relay, d}, service, logger, h.registry); err != nil {
 			t.Fatalf("new query handler: %v", err)
 		}
 		return service

@@ -97,7 +97,7 @@ func TestRequestLimits(t *testing.T) {
 		bound("limit", 1000, 1001, func(n int) error { return letters(query.DeadLetterQuery{Limit: uint32(n)}) })
 		bound("since", 5, 6, func(n int) error { return letters(query.DeadLetterQuery{SinceMs: int64(n), UntilMs: 5}) })
 		bound("since", 0, 1, func(n int) error { return letters(query.DeadLetterQuery{SinceMs: 5, UntilMs: int64(n)}) })
-		bound("cursor", 1, 2, func(n int) error { return letters(query.DeadLetterQuery{Cursor: fmt.Sprint(n, ".")}) })
+		bound("cursor", 1, 4, func(n int) error { return letters(query.DeadLetterQuery{Cursor: fmt.Sprint(n, ".")}) })
 		bound("cursor", 0, -1, func(n int) error { return letters(query.DeadLetterQuery{Cursor: fmt.Sprint(n, ".")}) })
 	})
 }

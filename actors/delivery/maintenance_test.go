@@ -94,7 +94,7 @@ func TestWindowsOfIdleGroupsAreShut(t *testing.T) {
 		d := newDeliveryHarness(t, nil)
 		w := d.open(SessionConfig{Credit: 10})
 		open := func() (n int) {
-			for _, k := range d.service.leaders {
+			for _, k := range d.service.liveLeaders() {
 				k.mu.Lock()
 				n += len(k.windows)
 				k.mu.Unlock()

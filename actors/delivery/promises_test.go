@@ -269,7 +269,7 @@ func (c *promiseChecker) finish() {
 
 // leaks checks that no state is left over.
 func (c *promiseChecker) leaks() {
-	for _, k := range c.service.leaders {
+	for _, k := range c.service.liveLeaders() {
 		k.mu.Lock()
 		if len(k.leases) > 0 || k.deadlines.Len() > 0 {
 			c.t.Errorf("%d leases and %d deadlines are left", len(k.leases), k.deadlines.Len())

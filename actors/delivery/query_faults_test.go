@@ -41,7 +41,7 @@ func TestEveryFailedReadFailsItsQuery(t *testing.T) {
 		actorstest.Pass(0)
 
 		ctx, p := t.Context(), &corePartition{Partition: d.partition("r")}
-		h := testkit.Must(query.New(query.DefaultConfig(), []query.Partition{p}, d.relay.PartitionOf, d.service, slog.New(slog.DiscardHandler), prometheus.NewRegistry()))
+		h := testkit.Must(query.New(query.DefaultConfig(), actorstest.Partitions[query.Partition]{p}, d.service, slog.New(slog.DiscardHandler), prometheus.NewRegistry()))
 		lookup := func(name query.PacketName) func() error {
 			return func() error { return testkit.ErrorOf(h.Lookup(ctx, "r", name)) }
 		}

@@ -29,7 +29,7 @@ func TestDeletedGroupIsForgotten(t *testing.T) {
 		testkit.Equal(t, "session", actorstest.CodeOf(w.Err()), "NOT_FOUND group")
 		testkit.Equal(t, "session of another group", other.Err(), nil)
 		testkit.Equal(t, "groups", len(d.service.allGroups()), 1)
-		testkit.Equal(t, "windows and new sessions", g.windows[0].Load() == nil && g.windows[1].Load() == nil && g.acquireSession("x", true) == nil, true)
+		testkit.Equal(t, "windows and new sessions", g.windows.Load(0) == nil && g.windows.Load(1) == nil && g.acquireSession("x", true) == nil, true)
 		list, _ := d.service.Workers(WorkerQuery{Limit: 9})
 		testkit.Equal(t, "workers", len(list), 1)
 		for _, p := range d.relay.Partitions() {

@@ -14,7 +14,7 @@ import (
 // busyGroups counts the windows that the leaders' loops look at, by group.
 func (d *deliveryHarness) busyGroups() map[string]int {
 	n := map[string]int{}
-	for _, pl := range d.service.leaders {
+	for _, pl := range d.service.liveLeaders() {
 		pl.mu.Lock()
 		for _, w := range pl.busy.list {
 			n[w.g.cfg.Load().Name]++
@@ -80,6 +80,6 @@ func TestWorkersOfManyGroupsAreCheckedLessOften(t *testing.T) {
 		w.Close()
 		testkit.Prints(t, "unused since the worker left", "0s true", fmt.Sprint(d.service.UnusedFor(1)))
 		actorstest.Pass(windowIdleTime + slowWorkerCheck)
-		testkit.Equal(t, "has a window", w.s.g.windows[0].Load() != nil, false)
+		testkit.Equal(t, "has a window", w.s.g.windows.Load(0) != nil, false)
 	})
 }

@@ -50,7 +50,7 @@ func TestCommandWithoutAnOutcomeEndsWithItsContext(t *testing.T) {
 	h, p, _ := newStubHandler(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	h.partitions[0] = silentPartition{p}
+	h.partition = actorstest.Partitions[Partition]{silentPartition{p}}.Partition
 	testkit.Equal(t, "error", testkit.ErrorOf(h.RedriveOrDiscard(ctx, DeadLetterCommand{})), context.Canceled)
 }
 

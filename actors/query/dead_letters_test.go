@@ -75,7 +75,7 @@ func TestListsAndCommandsCheckTheirQuery(t *testing.T) {
 		{Repo: "r", Reason: "x"}:  "reason",
 		{Cursor: "0."}:            "",
 		{Cursor: "2.ab"}:          "",
-		{Cursor: "3."}:            "cursor",
+		{Cursor: "5."}:            "cursor",
 		{Cursor: "-1."}:           "cursor",
 		{Cursor: "0"}:             "cursor",
 		{Cursor: "x."}:            "cursor",

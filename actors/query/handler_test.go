@@ -17,7 +17,7 @@ import (
 )
 
 func newHandler(cfg Config, reg prometheus.Registerer) (*Handler, error) {
-	return New(cfg, []Partition{}, nil, nil, slog.New(slog.DiscardHandler), reg)
+	return New(cfg, actorstest.Partitions[Partition]{}, nil, slog.New(slog.DiscardHandler), reg)
 }
 
 func TestConstructorsReportFaults(t *testing.T) {
@@ -76,8 +76,8 @@ func TestQueriesGoToThePartitionOfTheirRepository(t *testing.T) {
 	p.addEveryState()
 	_, empty, _ := newStubHandler(1)
 	empty.barrier = func(done func(error)) { done(refuse.Unknown) }
-	h.partitions[0], h.partitions[2] = empty, empty
-	h.hash = func(repo []byte) repository.PartitionID { return repository.PartitionID(3 + len(repo)) }
+	h.partition = actorstest.Partitions[Partition]{empty, p, empty}.Partition
+	h.hash = func(repo []byte) repository.PartitionID { return repository.PartitionID(len(repo)) }
 	for name, read := range everyRead(t.Context(), h, "r") {
 		testkit.Equal(t, name, read(), nil)
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/testkit"
@@ -50,7 +51,7 @@ func TestOutputWritesAreBounded(t *testing.T) {
 		h, p, w := newOutputHandler(t)
 		const writers, admitted = 40, maxQueuedOutputBytes / (MaxOutputWriteBytes + outputWriteOverhead)
 		commit, errs := make(chan struct{}), make(chan error, writers)
-		h.partitions[0] = stalledPartition{p, commit}
+		h.partition = actorstest.Partitions[Partition]{stalledPartition{p, commit}}.Partition
 		w.Data = make([]byte, MaxOutputWriteBytes)
 		for range writers {
 			go func() { errs <- testkit.ErrorOf(h.WriteOutput(t.Context(), w)) }()

@@ -159,8 +159,7 @@ func newStubHandler(n int) (*Handler, *stubPartition, *testkit.Buffer) {
 		e.AddBackfill(1, 9)
 	})
 	cfg.NowMs, cfg.Mono = func() int64 { return 1000 }, func() time.Duration { return 0 }
-	hash := func([]byte) repository.PartitionID { return 0 }
-	return testkit.Must(New(cfg, slices.Repeat([]Partition{p}, n), hash, stubDelivery{}, slog.New(slog.NewTextHandler(log, nil)), prometheus.NewRegistry())), p, log
+	return testkit.Must(New(cfg, slices.Repeat(actorstest.Partitions[Partition]{p}, n), stubDelivery{}, slog.New(slog.NewTextHandler(log, nil)), prometheus.NewRegistry())), p, log
 }
 
 func (p *stubPartition) Leading() (uint64, bool) { return 1, !p.follows }
