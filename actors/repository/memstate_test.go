@@ -21,6 +21,8 @@ type memState struct {
 	// compaction removes them. nil: they are not counted.
 	tombstones *memState
 	skipped    int // tombstones that scans stepped over
+
+	onWrite func(kind OpKind, k, v []byte) // may be nil
 }
 
 const skipLevels = 20
@@ -150,6 +152,9 @@ func (s *memState) stepOver(lower, upper string) {
 
 func (s *memState) write(eff *Effects) {
 	eff.Each(func(kind OpKind, k, v []byte) {
+		if s.onWrite != nil {
+			s.onWrite(kind, k, v)
+		}
 		switch kind {
 		case OpSet:
 			s.set(k, v)

@@ -41,7 +41,7 @@ func (x *mixedRun) workOffUnordered() {
 
 // anyRepo returns a random repository of a namespace. It rarely picks unordered repositories, so that they have time to expire.
 func (x *mixedRun) anyRepo(id namespace.ID) string {
-	name := fmt.Sprint("r", x.rng.IntN(2))
+	name := fmt.Sprint("r", x.rng.IntN(2+x.moreRepos))
 	if x.isCostly() && x.rng.IntN(5) == 0 {
 		name = wire.UnorderedRepo(name, fmt.Sprint(x.rng.IntN(mixedUnorderedIDs)))
 	}

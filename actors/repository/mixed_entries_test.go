@@ -35,6 +35,8 @@ type mixedRun struct {
 	erasing map[uint64]Ref // by the tags of the current entry's commands
 	erased  []Ref
 	step    *WalkStep // perhaps outdated
+
+	moreRepos int // in each namespace, beyond two
 }
 
 func TestMixedEntries(t *testing.T) {

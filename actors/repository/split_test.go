@@ -1,0 +1,359 @@
+package repository
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/storage"
+)
+
+// memHalves holds two children. It implements HalfWriter.
+type memHalves [2]*memState
+
+func newMemHalves() memHalves { return memHalves{newMemState(), newMemState()} }
+
+func (h memHalves) Set(half int, k, v []byte) error { h[half].set(k, v); return nil }
+func (h memHalves) Delete(half int, k []byte) error { h[half].delete(k); return nil }
+
+func (h memHalves) DeleteRange(half int, lower, upper []byte) error {
+	for k := range h[half].all() {
+		if k >= string(lower) && k < string(upper) {
+			h[half].delete([]byte(k))
+		}
+	}
+	return nil
+}
+
+// copyAs copies a state under the prefix of a partition.
+func (s *memState) copyAs(p PartitionID) *memState {
+	c := newMemState()
+	for k, v := range s.all() {
+		c.set(append([]byte{byte(p >> 8), byte(p)}, k[2:]...), v)
+	}
+	return c
+}
+
+// splitRun keeps prepared children of a test cluster's first replica.
+type splitRun struct {
+	*testCluster
+	Split
+	rng      *rand.Rand
+	halves   *Halves
+	prepared memHalves
+	earlier  *memState
+	changes  storage.Changes
+}
+
+func prepareSplit(c *testCluster, seed uint64) *splitRun {
+	s := &splitRun{
+		testCluster: c, Split: Split{Layout: partition.Layout{Initial: 4}, Parent: 3, HashSeed: seed},
+		rng: rand.New(rand.NewPCG(seed, 3)), prepared: newMemHalves(), earlier: c.replicas[0].state.copyAs(3),
+	}
+	s.halves = testkit.Must(s.Prepare(s.source(0), s.prepared.Set))
+	c.replicas[0].state.onWrite = func(kind OpKind, k, v []byte) {
+		if kind == OpDeleteRange {
+			s.changes.Deleted = append(s.changes.Deleted, storage.KeySpan{Lower: bytes.Clone(k), Upper: bytes.Clone(v)})
+		} else if !IsLocalKey(k) {
+			s.changes.Keys = append(s.changes.Keys, bytes.Clone(k))
+		}
+	}
+	return s
+}
+
+// source fails for an entry that a node would no longer have.
+func (s *splitRun) source(replica int) *SpilledView {
+	r := s.replicas[replica]
+	return &SpilledView{Partition: 3, State: r.state, Read: func(index uint64) ([]byte, error) {
+		if index <= r.m.Spilled() && !r.inFiles[index] {
+			return nil, storage.ErrCompacted
+		}
+		return s.log[index-1], nil
+	}}
+}
+
+// forgetSomeChanges does what a storage.Watch does when it is full.
+func (s *splitRun) forgetSomeChanges() {
+	for table := range byte(record.TableCount) {
+		if s.rng.IntN(8) == 0 && !IsLocalKey([]byte{0, 3, table}) {
+			s.changes.Keys = slices.DeleteFunc(s.changes.Keys, func(k []byte) bool { return k[2] == table })
+			s.changes.Deleted = slices.DeleteFunc(s.changes.Deleted, func(x storage.KeySpan) bool { return x.Lower[2] == table })
+			s.changes.Unknown = append(s.changes.Unknown, storage.KeySpan{Lower: []byte{0, 3, table}, Upper: []byte{0, 3, table + 1}})
+		}
+	}
+}
+
+func (s *splitRun) catchUp() {
+	slices.SortFunc(s.changes.Keys, bytes.Compare)
+	s.changes.Keys = slices.CompactFunc(s.changes.Keys, bytes.Equal)
+	testkit.NoError(s.t, s.halves.CatchUp(s.earlier, s.source(0), s.changes, s.prepared))
+	s.earlier, s.changes = s.replicas[0].state.copyAs(3), storage.Changes{}
+}
+
+// divide splits the second replica from scratch, with little memory for payloads.
+func (s *splitRun) divide() memHalves {
+	children, h, last := newMemHalves(), s.newHalves(), [2]string{}
+	h.payloadBytes = 100 << s.rng.IntN(8)
+	testkit.NoError(s.t, h.copy(s.source(1), true, func(half int, k, v []byte) error {
+		if lower, _ := KeyRange(10 + PartitionID(half)); string(k) <= last[half] || !bytes.HasPrefix(k, lower) {
+			s.t.Fatalf("child %d gets %x after %x", half, k, last[half])
+		}
+		last[half] = string(k)
+		return children.Set(half, k, v)
+	}))
+	return children
+}
+
+// check compares the prepared children with a new split, recounts them, and returns them as replicas.
+func (s *splitRun) check() (children [2]*testReplica) {
+	caughtUp := memHalves{s.prepared[0].copyAs(10), s.prepared[1].copyAs(11)}
+	if _, found, _ := caughtUp[0].Get([]byte{0, 10, record.TableMeta, record.MetaApplied}); found {
+		s.t.Fatal("a prepared child has an applied index")
+	}
+	testkit.NoError(s.t, s.halves.Complete(s.earlier, s.index(), [2][]byte{}, caughtUp.Set))
+	for half, want := range s.divide() {
+		for a, b := caughtUp[half].first(), want.first(); a != nil || b != nil; a, b = a.next[0], b.next[0] {
+			if x, y := cmp.Or(a, &skipNode{}), cmp.Or(b, &skipNode{}); x.key != y.key || !bytes.Equal(x.value, y.value) {
+				s.t.Fatalf("entry %d: caught up, a child has\n%x: %x, and a new split gives\n%x: %x", s.index(), x.key, x.value, y.key, y.value)
+			}
+		}
+		children[half] = s.replicaOf(want)
+		checkState(s.t, children[half])
+		testkit.NoError(s.t, children[half].m.References(func(ref Ref) error {
+			testkit.Equal(s.t, "payload", s.payload(children[half], ref), s.payload(s.replicas[0], ref))
+			return nil
+		}))
+	}
+	testkit.Equal(s.t, "the children's counts", splitTotals(children[0].m, children[1].m), splitTotals(s.first()))
+	return children
+}
+
+func (s *splitRun) replicaOf(child *memState) *testReplica {
+	r := &testReplica{t: s.t, state: child.copyAs(3), inFiles: map[uint64]bool{}}
+	r.restart()
+	return r
+}
+
+// splitTotals adds up the counts that a split must preserve.
+func splitTotals(machines ...*Machine) map[string]uint64 {
+	sums := map[string]uint64{}
+	for _, m := range machines {
+		sums["waiting ids"] += m.state.Carry.Repos
+		for _, ns := range append(slices.Collect(m.state.OtherNamespaces()), &m.state.DefaultNamespace) {
+			sums[fmt.Sprint("packets ", ns.Cfg.ID)] += ns.Counts.Packets()
+			sums[fmt.Sprint("bytes ", ns.Cfg.ID)] += ns.StoredBytes()
+		}
+		for g := range m.state.GroupsSetAfter(0) {
+			sums[fmt.Sprint("dead ", g.Cfg.ID)] += g.Dead
+			sums[fmt.Sprint("promoted ", g.Cfg.ID)] += uint64(len(g.Promoted))
+			for p, n := range m.state.WaitingCounts(g) {
+				sums[fmt.Sprint("waiting ", g.Cfg.ID, p)] += n
+			}
+			for r, n := range g.Allowance(m.state.LogTimeMs).Used {
+				sums[fmt.Sprint("used ", g.Cfg.ID, r)] += n
+			}
+		}
+	}
+	return sums
+}
+
+// step sometimes catches up, and sometimes moves a replica's payloads.
+func (s *splitRun) step(every int) {
+	if r := s.replicas[s.rng.IntN(2)]; s.rng.IntN(30) == 0 {
+		s.spillAll(r)
+	} else if s.rng.IntN(30) == 0 {
+		for r.m.Spilled() < s.index() {
+			r.detachNext(s.log)
+		}
+	}
+	if s.rng.IntN(every) == 0 {
+		s.forgetSomeChanges()
+		s.catchUp()
+		s.check()
+	}
+}
+
+func TestSplitAmongMixedEntries(t *testing.T) {
+	for i := range uint64(cmp.Or(*modelSeeds, 6)) {
+		seed := *modelFirst + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: LevelTenants, moreRepos: int(seed % 3 * 2)}
+			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
+			run := func(x *mixedRun) {
+				x.now += int64(x.oneOf(0, 0, 1, 1, second, second, minute, 10*minute))
+				if x.runEntry(); x.rng.IntN(4) == 0 {
+					x.workOffUnordered()
+				}
+			}
+			for range seed % 4 * 20 {
+				run(x)
+			}
+			s := prepareSplit(x.testCluster, seed)
+			for step := 0; step < 200 && !t.Failed(); step++ {
+				run(x)
+				s.step([]int{2, 5, 20}[seed/2%3])
+			}
+			s.catchUp()
+			for _, child := range s.check() {
+				y := *x
+				y.testCluster = &testCluster{t: t, log: slices.Clone(x.log), now: x.now, replicas: []*testReplica{child, s.replicaOf(child.state)}}
+				y.leases, y.erased = slices.Clone(x.leases), slices.Clone(x.erased)
+				for range 20 {
+					run(&y)
+				}
+				y.check(child)
+				y.endAll()
+			}
+		})
+	}
+}
+
+// Unlike the mixed entries, the model has producers and fences.
+func TestSplitOfTheModel(t *testing.T) {
+	for i := range uint64(cmp.Or(*modelSeeds, 2)) {
+		seed := *modelFirst + i
+		m := newModelIn(t, seed, namespace.ID(seed%2))
+		s := prepareSplit(m.testCluster, seed)
+		for step := 0; step < 200 && !t.Failed(); step++ {
+			if m.step(); step%10 == 9 {
+				s.catchUp()
+				s.check()
+			}
+		}
+	}
+}
+
+// The constants are read from the source, so that a new table or record of table 01 fails this test until it is classified.
+func TestSplitClassifiesEveryKey(t *testing.T) {
+	file := testkit.Must(parser.ParseFile(token.NewFileSet(), "internal/record/tables.go", nil, 0))
+	found := 0
+	for node := range ast.Preorder(file) {
+		spec, ok := node.(*ast.ValueSpec)
+		if !ok || spec.Names[0].Name == "TableCount" || spec.Names[0].Name == "TableMeta" {
+			continue
+		}
+		var key []byte
+		if name := spec.Names[0].Name; strings.HasPrefix(name, "Table") {
+			key = []byte{0, 3, byte(testkit.Must(strconv.ParseUint(spec.Values[0].(*ast.BasicLit).Value, 0, 8)))}
+		} else if strings.HasPrefix(name, "Meta") {
+			key = []byte{0, 3, record.TableMeta, spec.Values[0].(*ast.BasicLit).Value[1]}
+		} else {
+			continue
+		}
+		found++
+		if rule, _ := splitRuleOf(key); rule == unclassified {
+			t.Errorf("a split does not know what to do with %s", spec.Names[0])
+		}
+	}
+	testkit.Equal(t, "enough constants were found", found > 50, true)
+}
+
+func TestSplitRefusesUnknownRecords(t *testing.T) {
+	for _, key := range []string{"\x00\x03\x01q", "\x00\x03\x01aa", "\x00\x03\x19x", "\x00\x03\xffx"} {
+		c := newCluster(t)
+		c.do(settings(nil, nil))
+		s := prepareSplit(c, 0)
+		c.replicas[0].state.set([]byte(key), nil)
+		divided := s.Divide(s.source(0), newMemHalves().Set)
+		caughtUp := s.halves.CatchUp(s.earlier, s.source(0), storage.Changes{Keys: [][]byte{[]byte(key)}}, s.prepared)
+		for _, err := range []error{divided, caughtUp} {
+			if err == nil || !strings.Contains(err.Error(), "unknown kind") {
+				t.Errorf("record %x: %v", key, err)
+			}
+		}
+	}
+}
+
+// repoIn returns a name that the given child of prepareSplit(c, 0) owns.
+func repoIn(half int, prefix string) string {
+	layout := partition.Layout{Initial: 4}
+	for i := 0; ; i++ {
+		if name := fmt.Sprint(prefix, i); layout.Owns(10+PartitionID(half), partition.HashString(0, name)) {
+			return name
+		}
+	}
+}
+
+func TestSplitDividesLimits(t *testing.T) {
+	c := newCluster(t)
+	c.do(settings(func(c *Config) { c.FeatureLevel, c.RetentionBytes = LevelTenants, 1000 }, func(g *GroupConfig) { g.RateLimit = 10 }))
+	c.do(together(setNamespaceOf(namespace.Default, 1, Limits{DiskBytes: 500}), func(e *EntryBuilder) { e.AddNamespaceUsage(namespace.Default, 100) }))
+	c.do(lendOf(Lend{Group: 1, Partition: 3, Want: amountOf(9, 0)}))
+	c.do(borrowOf(Borrow{1, testkit.Must(c.first().Lender(1, 3, c.now)).Loan, KeepAll}))
+	for half := range 2 {
+		c.publishRun(repoIn(half, "r"), 2+half)
+		c.mustGrant(1, repoIn(half, "r"), 1)
+	}
+	for half, child := range prepareSplit(c, 0).check() {
+		m := child.m
+		a, _ := m.Allowance(1, c.now)
+		lent := testkit.Must(m.Home(1, c.now)).Lent
+		testkit.Prints(t, "packets, retention bytes, bytes elsewhere, share, use, lent", []string{"[2 500 103 0 2 9]", "[3 500 102 0 0 0]"}[half], answer(
+			m.state.Stats.Packets(), m.state.Cfg.RetentionBytes, m.state.DefaultNamespace.Usage.Elsewhere, a.Share[0], a.Used[0], lent[0]))
+	}
+}
+
+// A walk's progress within one repository must not make the other child skip packets of its next repository.
+func TestSplitInTheMiddleOfAComparison(t *testing.T) {
+	c := newClusterAt(t, LevelTenants, nil)
+	for half, prefix := range []string{"a", "b"} {
+		c.do(publishOf(repoIn(half, prefix), slices.Repeat([]*PublishPacket{valued("k", "", "")}, 6)...))
+	}
+	c.changeGroup(1, newestBy("kind"))
+	walk := func(c *testCluster) {
+		step := testkit.Must(c.first().PlanWalk(1, 4))
+		testkit.NoError(t, step.ReadKinds(func(ref Ref) ([]byte, error) { return []byte(c.payload(c.replicas[0], ref)), nil }))
+		c.do(func(e *EntryBuilder) { e.AddWalk(step) })
+	}
+	walk(c)
+	testkit.Equal(t, "the walk is within a repository", c.first().state.Group(1).Walk.Compared != 0, true)
+	for _, child := range prepareSplit(c, 0).check() {
+		c := &testCluster{t: t, log: slices.Clone(c.log), now: c.now, replicas: []*testReplica{child}}
+		for n := 0; c.dueIn(0).Walk && n < 20; n++ {
+			walk(c)
+		}
+		testkit.Equal(t, "packets", child.m.state.Stats.Packets(), 1)
+	}
+}
+
+// The pause at a seal must not grow with the number of repositories, or with the backlog of one.
+func TestCatchUpReadsOnlyWhatHasChanged(t *testing.T) {
+	c := newCluster(t)
+	c.replicas = c.replicas[:1]
+	c.do(settings(func(c *Config) { c.FeatureLevel = LevelTenants }, nil, nil))
+	c.do(publishToMany(1000, packet("x")))
+	busy := repoIn(upperHalf, "busy")
+	for range 1000 {
+		c.publishRun(busy, 2)
+	}
+	for range 50 {
+		c.complete(1, busy, 19)
+	}
+	s := prepareSplit(c, 0)
+	c.publishRun(busy, 2)
+	c.complete(1, busy, 3)
+	c.complete(2, busy, 3)
+	g := DefaultGroupConfig("new")
+	g.ID, g.Version = 3, 1
+	c.do(func(e *EntryBuilder) { e.AddSetGroup(&g) })
+	earlier, later := s.earlier, c.replicas[0].state
+	later.gets, later.visits = 0, 0
+	s.catchUp()
+	if reads := earlier.gets + earlier.visits + later.gets + later.visits; reads > 100 {
+		t.Errorf("%d reads", reads)
+	}
+	c.replicas = append(c.replicas, c.replicas[0])
+	s.check()
+}
