@@ -41,7 +41,8 @@ func (n *node) startEngine(b *member.Membership, in *instance) (err error) {
 	// Below this level, the node must be able to return to a version that does not know detached entries.
 	c.MayDetach = func() bool { return n.meta.View().Cluster.FeatureLevel >= meta.FeatureCombined }
 	c.Zone, c.ReplicaDiskFull, c.ReserveForSnapshot = n.member.ZoneOfReplica, n.member.ReplicaDiskFull, n.disk.reserveForSnapshot
-	in.resources.configureEngine(&c, int(b.Partitions)+1)
+	c.PartitionNumber = func(g storage.RaftGroupID) int { return n.meta.View().Cluster.PartitionNumber(g) }
+	in.resources.configureEngine(&c, int(b.Partitions)+int(n.meta.View().Cluster.Splits)+1)
 	in.hooks.configureEngine(&c)
 	if n.engine, err = cluster.Open(c); err != nil {
 		return err
@@ -106,7 +107,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.Partitions, c.HashSeed = int(b.Partitions), b.HashSeed
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
-	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName)
+	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName, func(id repository.PartitionID) int { return n.relay.Layout().Number(id) })
 	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
 	c.QuorumRoundTrip, c.SpillPressure = n.member.QuorumRoundTrip, n.engine.SpillPressure
 	in.resources.configureRelay(&c, &n.cfg.Limits)
@@ -130,14 +131,14 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	d.CallLeader = n.callLeader
 	d.Buffers = codec.NewPool()
 	in.resources.configureDelivery(&d)
-	if n.delivery, err = delivery.New(d, n.relay.Partitions(), n.relay.PartitionOf, n.admin.ConsumerGroups, n.logger, in.registry); err != nil {
+	if n.delivery, err = delivery.New(d, n.relay, n.admin.ConsumerGroups, n.logger, in.registry); err != nil {
 		return err
 	}
 	n.census.LimitedBy, n.census.OldestLeases = n.delivery.LimitedBy, n.delivery.OldestLeases
 	q := query.DefaultConfig()
 	q.NowMs, q.Mono = d.NowMs, d.Mono
 	in.resources.configureQueries(&q)
-	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, n.logger, in.registry); err != nil {
+	if n.queries, err = query.New(q, n.relay, n.delivery, n.logger, in.registry); err != nil {
 		return err
 	}
 	n.relay.Listen(&partitionListener{n.delivery, n})
@@ -146,7 +147,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 
 // startAdmin creates the admin service and the components that only this service uses.
 func (n *node) startAdmin(b *member.Membership, in *instance) (err error) {
-	n.census = census.New(n.relay.Partitions(), n.clock.NowMs)
+	n.census = census.New(n.relay, n.clock.NowMs)
 	n.admin, err = admin.New(admin.Config{
 		Settings: n.cfg, Limits: wireLimits(&n.cfg.Limits), Self: n.stores.id.Node, Founder: b.Founder, TargetLevel: n.targetLevel,
 		Meta: n.meta, Calls: n.calls, Member: n.member, Engine: n.engine, Relay: n.relay, Census: n.census,
@@ -180,7 +181,7 @@ func (n *node) namespaceName(id namespace.ID) string {
 // startRouter creates the router, which forwards API requests to the partitions' leaders.
 func (n *node) startRouter(b *member.Membership, in *instance) (err error) {
 	c := route.DefaultConfig()
-	c.Partitions, c.HashSeed, c.Limits = int(b.Partitions), b.HashSeed, wireLimits(&n.cfg.Limits)
+	c.HashSeed, c.Limits = b.HashSeed, wireLimits(&n.cfg.Limits)
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.Namespaces, c.Gate = n.admin.Namespaces, n.security.gate
 	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)
