@@ -1312,7 +1312,8 @@ type Routes struct {
 	// HashSeed is as in DescribeClusterResponse.
 	HashSeed uint64       `protobuf:"fixed64,3,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
 	Nodes    []*RouteNode `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Partitions lists all partitions, ordered by id.
+	// Partitions has one element for each of the equal ranges of hashes, as in DescribeClusterResponse. The list
+	// gets longer when the cluster doubles its partitions. Terms from lists of different lengths must not be compared.
 	Partitions    []*RoutePartition `protobuf:"bytes,5,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1450,7 +1451,7 @@ type RoutePartition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Leader is the leader's index in nodes, counted from 1; 0 if no leader is known.
 	Leader uint32 `protobuf:"varint,1,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Term is the leader's raft term. If two nodes disagree, the higher term is newer.
+	// Term grows with each election and each split. If two nodes disagree, the higher term is newer.
 	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -12976,17 +12977,18 @@ func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
 }
 
 type DescribeClusterResponse struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId  string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Nodes      []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Partitions []*Partition           `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Nodes     []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// While the cluster doubles its partitions, one that is not split yet is listed twice, with the same id.
+	Partitions []*Partition `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Operations are the latest changes to the cluster itself, oldest first.
 	Operations []*Operation `protobuf:"bytes,5,rep,name=operations,proto3" json:"operations,omitempty"`
 	// Moving describes the pending change of the meta group's replicas.
 	Moving string `protobuf:"bytes,6,opt,name=moving,proto3" json:"moving,omitempty"`
 	// HashSeed determines each repository's partition. Divide the 64-bit hash space into one equal
-	// range per partition, in the order of their ids. A repository belongs to the range that contains
+	// range per element of partitions, in order. A repository belongs to the range that contains
 	// the xxHash64 of its repo_id with this seed.
 	HashSeed uint64 `protobuf:"fixed64,7,opt,name=hash_seed,json=hashSeed,proto3" json:"hash_seed,omitempty"`
 	// Events are the latest incidents that the nodes report, oldest first.

@@ -1677,6 +1677,7 @@ class DescribeClusterResponse(TypedDict):
     name: str
     nodes: list[Node]
     partitions: list[Partition]
+    """While the cluster doubles its partitions, one that is not split yet is listed twice, with the same id."""
     moving: NotRequired[str]
     """Moving describes the pending change of the meta group's replicas."""
     operations: NotRequired[list[Operation]]

@@ -1939,6 +1939,7 @@ export interface DescribeClusterResponse {
     clusterId: string;
     name: string;
     nodes: Node[];
+    /** While the cluster doubles its partitions, one that is not split yet is listed twice, with the same id. */
     partitions: Partition[];
     /** Moving describes the pending change of the meta group's replicas. */
     moving?: string;
