@@ -71,6 +71,16 @@ func (c *deadCursor) parse(text string) error {
 	return nil
 }
 
+// SkipPartition returns the cursor that leaves out the rest of the live partition in which a cursor continues. It is empty at the end.
+func SkipPartition(l partition.Layout, cursor string) (string, error) {
+	c := deadCursor{layout: l}
+	if err := c.parse(cursor); err != nil {
+		return "", err
+	}
+	c.advance(nil)
+	return c.String(), nil
+}
+
 func (c *deadCursor) isDone() bool { return len(c.places) == 0 }
 
 // current returns the place at which to continue. The cursor must not be done.

@@ -62,7 +62,7 @@ func (h *Handler) RepositoryIn(ctx context.Context, repo, group string) (*waysta
 	if err != nil {
 		return nil, err
 	}
-	info.Partition = uint32(p.ID())
+	info.Partition = uint32(h.layout().Number(p.ID()))
 	for i := range lanes { // before counting, during which a lease may end
 		info.Groups = append(info.Groups, h.groupCursor(&lanes[i]))
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func TestBacklogIsFullWhenAnAveragePacketDoesNotFit(t *testing.T) {
-	h, p, _ := newStubHandler(1)
+	h, p, _ := newStubHandler(4)
 	p.publish(3, 10, 0)
 	for i, c := range []struct {
 		packets, bytes uint64

@@ -117,12 +117,12 @@ func (c *threeNodes) start(at int, set *testConfig) *testNode {
 	for _, p := range n.relay.Partitions() {
 		c.w.Node(at).Attach(p)
 	}
-	if n.delivery, err = delivery.New(set.delivery, n.relay.Partitions(), n.relay.PartitionOf, c.groups, logger, prometheus.NewRegistry()); err != nil {
+	if n.delivery, err = delivery.New(set.delivery, n.relay, c.groups, logger, prometheus.NewRegistry()); err != nil {
 		c.t.Fatal(err)
 	}
 	q := query.DefaultConfig()
 	q.ReplyBytes = set.delivery.TakeBytes
-	if n.queries, err = query.New(q, n.relay.Partitions(), n.relay.PartitionOf, n.delivery, logger, prometheus.NewRegistry()); err != nil {
+	if n.queries, err = query.New(q, n.relay, n.delivery, logger, prometheus.NewRegistry()); err != nil {
 		c.t.Fatal(err)
 	}
 	n.relay.Listen(n.delivery)
