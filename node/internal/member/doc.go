@@ -18,7 +18,7 @@
 //   - recordStart (run.go) records this start in meta and activates the node.
 //   - watchSeeds (conflicts.go) stops the node if a --join address belongs to another cluster.
 //   - reconcileLoop (replicas.go) starts and deletes local replicas to match the map.
-//   - leaderTableLoop (leaders.go) tracks the leader of each partition, for routing.
+//   - leaderTableLoop (leaders.go) tracks the leader of each partition, for routing. It watches other nodes' replicas (leader_reports.go).
 //   - moverLoop (moves.go) runs package mover for each group that this node leads.
 //   - placementLoop (placement.go) runs package placement while this node leads meta.
 //   - watchOutages (outage.go) logs unreachable nodes and leaderless partitions.

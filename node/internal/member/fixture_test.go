@@ -229,7 +229,7 @@ func (f *fixture) open() *fixture {
 func (f *fixture) startEngine(hold bool) {
 	f.t.Helper()
 	c := cluster.DefaultConfig()
-	c.HoldAtStart = hold
+	c.HoldAtStart, c.OnLeaderChange = hold, f.NotifyLeaderChanged
 	c.Log, c.State, c.Logger, c.Registerer = f.cfg.Log, f.engineState, f.log, prometheus.NewRegistry()
 	c.Clock, c.Fatal = func() int64 { return 1 }, func(error) {}
 	if f.cfg.Dial != nil {

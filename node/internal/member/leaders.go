@@ -15,10 +15,6 @@ import (
 // leaderRefreshInterval is how often the leader table is refreshed without a notification.
 const leaderRefreshInterval = time.Second
 
-// leaderQueryInterval is how often other nodes are asked for the leaders of groups without a local
-// replica.
-const leaderQueryInterval = 300 * time.Millisecond
-
 // leadership is a leader's node and term. The node is zero if the leader is unknown.
 type leadership struct {
 	node identity.NodeID
@@ -83,50 +79,58 @@ func (m *Member) LeadersChanged() <-chan struct{} {
 	return l.changed
 }
 
-// leaderTableLoop keeps the leader table current. For groups without a local replica it queries the
-// other nodes.
+// leaderTableLoop keeps the leader table current. For a partition without a local replica, it watches the nodes that have one.
 func (m *Member) leaderTableLoop() {
 	p := m.components.Load()
 	var partitions []leadership
 	var nodes []nodeAddresses
-	reports := &leaderReports{reports: map[identity.NodeID]*peerv1.ReportResponse{}, asking: map[identity.NodeID]bool{}}
-	last, throttle := lastLeaders{}, &summaryThrottle{}
-	var queriedAt time.Time
+	watches, last, throttle := leaderWatches{}, lastLeaders{}, &summaryThrottle{}
 	for {
-		v, hasRemoteGroups := p.Meta.View(), false
-		reported := reports.leaders(v)
-		partitions = partitions[:0]
-		layout := v.Cluster.Layout()
-		for id := range layout.End() {
-			if layout.IsRetired(id) { // its raft group may still run, but serves nothing
-				partitions = append(partitions, leadership{})
-				continue
-			}
-			g := meta.RaftGroupOf(id)
-			n, here := m.leaderOf(p, v, g)
-			if !here {
-				n, hasRemoteGroups = reported[g], true
-			}
-			partitions = append(partitions, n)
-		}
+		m.ownLeaders.set(leadersOfReplicas(p.Engine))
+		v := p.Meta.View()
+		reported, ignored := m.reportedLeaders(v, watches)
+		var sources map[identity.NodeID]bool
+		partitions, sources = m.appendLeaders(p, v, reported, partitions[:0])
 		nodes = m.appendNodeAddresses(v, nodes[:0])
 		m.leaders.set(partitions, nodes)
+		m.updateWatches(watches, sources, nodes)
 		ofMeta, _ := m.leaderOf(p, v, meta.MetaGroup)
 		for n := range last.update(ofMeta, partitions) {
 			m.tasks.Go(func() { m.giveUpIfSilent(n) })
 		}
 		m.logSummary(throttle, p, v)
 		wait := cadence.Until(time.Now(), leaderRefreshInterval)
-		if !hasRemoteGroups {
-			reports.clear()
-		} else if wait = leaderQueryInterval - time.Since(queriedAt); wait <= 0 {
-			m.queryLeaders(reports)
-			queriedAt, wait = time.Now(), leaderQueryInterval
+		if ignored {
+			wait = silenceCheckInterval
 		}
 		if !cadence.SleepOrWake(m.ctx, wait, m.leaderChanged) {
 			return
 		}
 	}
+}
+
+// appendLeaders appends the leader of each partition id. It also returns the nodes to watch: those that run a replica of a
+// partition of which this node has none.
+func (m *Member) appendLeaders(p *Components, v *meta.View, reported map[storage.RaftGroupID]leadership, to []leadership) ([]leadership, map[identity.NodeID]bool) {
+	layout, sources := v.Cluster.Layout(), map[identity.NodeID]bool{}
+	for id := range layout.End() {
+		if layout.IsRetired(id) { // its raft group may still run, but serves nothing
+			to = append(to, leadership{})
+			continue
+		}
+		g := meta.RaftGroupOf(id)
+		leader, here := m.leaderOf(p, v, g)
+		if !here {
+			leader = reported[g]
+			for _, r := range v.RaftGroupReplicas(g) {
+				if n, _ := v.Node(r.Node); r.State.Runs() && n.State != meta.NodeRemoved && r.Node != m.cfg.Identity.Node {
+					sources[r.Node] = true
+				}
+			}
+		}
+		to = append(to, leader)
+	}
+	return to, sources
 }
 
 // appendNodeAddresses appends the addresses of each node.
@@ -161,10 +165,10 @@ func (m *Member) leaderOf(p *Components, v *meta.View, g storage.RaftGroupID) (l
 
 // newestLeaders returns each group's leader according to the reports. The highest term wins,
 // because a former leader may not know yet that it was replaced.
-func newestLeaders(v *meta.View, reports map[identity.NodeID]*peerv1.ReportResponse) map[storage.RaftGroupID]leadership {
+func newestLeaders(v *meta.View, reports [][]*peerv1.GroupReport) map[storage.RaftGroupID]leadership {
 	reported := map[storage.RaftGroupID]leadership{}
 	for _, r := range reports {
-		for _, x := range r.GetGroups() {
+		for _, x := range r {
 			g := storage.RaftGroupID(x.GetGroup())
 			if n, ok := v.NodeOf(g, storage.ReplicaID(x.GetLeader())); ok && x.GetTerm() >= reported[g].term {
 				reported[g] = leadership{n, x.GetTerm()}

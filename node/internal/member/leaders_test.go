@@ -1,6 +1,7 @@
 package member
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
@@ -39,13 +40,14 @@ func TestLeadersChanged(t *testing.T) {
 func TestNewestLeaderCounts(t *testing.T) {
 	const group = 4
 	v := &meta.View{}
-	reports := map[identity.NodeID]*peerv1.ReportResponse{}
+	var reports [][]*peerv1.GroupReport
 	for n := range byte(9) {
 		id := identity.NodeID{n + 1}
 		v.Replicas = append(v.Replicas, meta.Replica{Group: group, ID: storage.ReplicaID(n + 1), Node: id})
-		reports[id] = &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: group, Leader: uint64(n + 1), Term: uint64(n + 1)}}}
+		reports = append(reports, []*peerv1.GroupReport{{Group: group, Leader: uint64(n + 1), Term: uint64(n + 1)}})
 	}
-	for range 20 { // reports are read in any order
+	for range 2 {
+		slices.Reverse(reports)
 		if got, want := newestLeaders(v, reports)[group], (leadership{identity.NodeID{9}, 9}); got != want {
 			t.Fatalf("%v leads, want %v", got, want)
 		}

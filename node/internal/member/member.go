@@ -41,6 +41,7 @@ type Member struct {
 	components       atomic.Pointer[Components]
 	state            atomic.Uint32 // gossip.State
 	leaders          leaderTable
+	ownLeaders       leaderFeed
 	movers           moverTable
 	commits          commitHistory
 	startedAt        time.Time

@@ -84,24 +84,6 @@ func TestAilingPeersGetNoLeadership(t *testing.T) {
 	})
 }
 
-func TestLeadersOfPartitionsElsewhereAreAskedFor(t *testing.T) {
-	peer := newStubPeer(t, &peerv1.ReportResponse{Groups: []*peerv1.GroupReport{{Group: 2, Leader: 5, Term: 8}}})
-	f := newFixture(t, 1).in(testNode(1, ""), testNode(2, peer.addr)).open().lead()
-	f.wish(2, meta.Learner, 2)
-	testkit.NoError(t, f.p.Engine.RemoveGroup(2))
-	changed := f.LeadersChanged()
-	f.tasks.Go(f.leaderTableLoop)
-	eventually(t, "a leader", func() bool { return fmt.Sprint(f.LeaderIn(1)) == fmt.Sprint(nodeID(2), 8, true) })
-	testkit.Equal(t, "woken", rung(changed), true)
-	testkit.Equal(t, "own partition", fmt.Sprint(f.LeaderIn(0)), fmt.Sprint(nodeID(1), f.p.Engine.Status(1).Term, true))
-	_, ok := f.Leader(2)
-	testkit.Equal(t, "partition beyond the last", ok, false)
-	peer.set(nil, errInjected)
-	eventually(t, "a silent leader is forgotten", func() bool {
-		return f.summarizePartitions(f.p, f.current()) == partitionSummary{led: 1, voters: 1, leaderless: 1}
-	})
-}
-
 func TestStatusOfAMoveShowsItsStepAndWhyItWaits(t *testing.T) {
 	inMemory(t, func(t *testing.T, n *memoryNetwork) {
 		f := n.node(1).among(3).open()

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/member/peers"
@@ -150,4 +151,17 @@ func (s *Service) Report(_ context.Context, q *peerv1.ReportRequest) (*peerv1.Re
 		}
 	}
 	return out, nil
+}
+
+// WatchLeaders implements peerv1.PeerServer.
+func (s *Service) WatchLeaders(_ *peerv1.WatchLeadersRequest, stream grpc.ServerStreamingServer[peerv1.WatchLeadersResponse]) error {
+	for {
+		groups, changed := s.m.ownLeaders.current()
+		if err := stream.Send(&peerv1.WatchLeadersResponse{Groups: groups}); err != nil {
+			return err
+		}
+		if !cadence.Receive(stream.Context(), changed) {
+			return nil
+		}
+	}
 }

@@ -1412,6 +1412,87 @@ func (x *ReportResponse) GetRoundTrips() []*NodeRoundTrip {
 	return nil
 }
 
+type WatchLeadersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchLeadersRequest) Reset() {
+	*x = WatchLeadersRequest{}
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchLeadersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchLeadersRequest) ProtoMessage() {}
+
+func (x *WatchLeadersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchLeadersRequest.ProtoReflect.Descriptor instead.
+func (*WatchLeadersRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+}
+
+type WatchLeadersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Groups replaces the earlier lists. It omits the groups without a known leader. Only the fields group, leader and term are set.
+	Groups        []*GroupReport `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchLeadersResponse) Reset() {
+	*x = WatchLeadersResponse{}
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchLeadersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchLeadersResponse) ProtoMessage() {}
+
+func (x *WatchLeadersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchLeadersResponse.ProtoReflect.Descriptor instead.
+func (*WatchLeadersResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *WatchLeadersResponse) GetGroups() []*GroupReport {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 type NodeRoundTrip struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          []byte                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1422,7 +1503,7 @@ type NodeRoundTrip struct {
 
 func (x *NodeRoundTrip) Reset() {
 	*x = NodeRoundTrip{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1515,7 @@ func (x *NodeRoundTrip) String() string {
 func (*NodeRoundTrip) ProtoMessage() {}
 
 func (x *NodeRoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[19]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1528,7 @@ func (x *NodeRoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRoundTrip.ProtoReflect.Descriptor instead.
 func (*NodeRoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{19}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodeRoundTrip) GetNode() []byte {
@@ -1496,7 +1577,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1589,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[20]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1602,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{20}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GroupReport) GetGroup() uint32 {
@@ -1649,7 +1730,7 @@ type ReplicaProgress struct {
 
 func (x *ReplicaProgress) Reset() {
 	*x = ReplicaProgress{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1661,7 +1742,7 @@ func (x *ReplicaProgress) String() string {
 func (*ReplicaProgress) ProtoMessage() {}
 
 func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[21]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1674,7 +1755,7 @@ func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaProgress.ProtoReflect.Descriptor instead.
 func (*ReplicaProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{21}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReplicaProgress) GetReplica() uint64 {
@@ -1714,7 +1795,7 @@ type SpellingRequest struct {
 
 func (x *SpellingRequest) Reset() {
 	*x = SpellingRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1726,7 +1807,7 @@ func (x *SpellingRequest) String() string {
 func (*SpellingRequest) ProtoMessage() {}
 
 func (x *SpellingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[22]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +1820,7 @@ func (x *SpellingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpellingRequest.ProtoReflect.Descriptor instead.
 func (*SpellingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{22}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SpellingRequest) GetRepoId() string {
@@ -1763,7 +1844,7 @@ type SpellingResponse struct {
 
 func (x *SpellingResponse) Reset() {
 	*x = SpellingResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1856,7 @@ func (x *SpellingResponse) String() string {
 func (*SpellingResponse) ProtoMessage() {}
 
 func (x *SpellingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[23]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1869,7 @@ func (x *SpellingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpellingResponse.ProtoReflect.Descriptor instead.
 func (*SpellingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{23}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SpellingResponse) GetTaken() bool {
@@ -1828,7 +1909,7 @@ type DeliverRequest struct {
 
 func (x *DeliverRequest) Reset() {
 	*x = DeliverRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1840,7 +1921,7 @@ func (x *DeliverRequest) String() string {
 func (*DeliverRequest) ProtoMessage() {}
 
 func (x *DeliverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[24]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +1934,7 @@ func (x *DeliverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverRequest.ProtoReflect.Descriptor instead.
 func (*DeliverRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{24}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeliverRequest) GetOpen() *DeliverOpen {
@@ -1943,7 +2024,7 @@ type DeliverOpen struct {
 
 func (x *DeliverOpen) Reset() {
 	*x = DeliverOpen{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2036,7 @@ func (x *DeliverOpen) String() string {
 func (*DeliverOpen) ProtoMessage() {}
 
 func (x *DeliverOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2049,7 @@ func (x *DeliverOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverOpen.ProtoReflect.Descriptor instead.
 func (*DeliverOpen) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeliverOpen) GetGroup() string {
@@ -2073,7 +2154,7 @@ type DeliverSettlement struct {
 
 func (x *DeliverSettlement) Reset() {
 	*x = DeliverSettlement{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2166,7 @@ func (x *DeliverSettlement) String() string {
 func (*DeliverSettlement) ProtoMessage() {}
 
 func (x *DeliverSettlement) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2179,7 @@ func (x *DeliverSettlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverSettlement.ProtoReflect.Descriptor instead.
 func (*DeliverSettlement) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeliverSettlement) GetId() uint64 {
@@ -2126,7 +2207,7 @@ type DeliverRenewal struct {
 
 func (x *DeliverRenewal) Reset() {
 	*x = DeliverRenewal{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2219,7 @@ func (x *DeliverRenewal) String() string {
 func (*DeliverRenewal) ProtoMessage() {}
 
 func (x *DeliverRenewal) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[27]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2232,7 @@ func (x *DeliverRenewal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverRenewal.ProtoReflect.Descriptor instead.
 func (*DeliverRenewal) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{27}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeliverRenewal) GetId() uint64 {
@@ -2189,7 +2270,7 @@ type DeliverResponse struct {
 
 func (x *DeliverResponse) Reset() {
 	*x = DeliverResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2282,7 @@ func (x *DeliverResponse) String() string {
 func (*DeliverResponse) ProtoMessage() {}
 
 func (x *DeliverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[28]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2295,7 @@ func (x *DeliverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverResponse.ProtoReflect.Descriptor instead.
 func (*DeliverResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{28}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeliverResponse) GetDeliveries() [][]byte {
@@ -2276,7 +2357,7 @@ type DeliverOpened struct {
 
 func (x *DeliverOpened) Reset() {
 	*x = DeliverOpened{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2369,7 @@ func (x *DeliverOpened) String() string {
 func (*DeliverOpened) ProtoMessage() {}
 
 func (x *DeliverOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[29]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2382,7 @@ func (x *DeliverOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverOpened.ProtoReflect.Descriptor instead.
 func (*DeliverOpened) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeliverOpened) GetRedelivered() uint32 {
@@ -2325,7 +2406,7 @@ type DeliverOutcome struct {
 
 func (x *DeliverOutcome) Reset() {
 	*x = DeliverOutcome{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2418,7 @@ func (x *DeliverOutcome) String() string {
 func (*DeliverOutcome) ProtoMessage() {}
 
 func (x *DeliverOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[30]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2431,7 @@ func (x *DeliverOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliverOutcome.ProtoReflect.Descriptor instead.
 func (*DeliverOutcome) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeliverOutcome) GetId() uint64 {
@@ -2391,7 +2472,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +2484,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[31]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2497,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{31}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *VerifyRequest) GetGroup() uint32 {
@@ -2452,7 +2533,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2545,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[32]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2558,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{32}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *VerifyResponse) GetPassed() bool {
@@ -2546,7 +2627,7 @@ type AdvanceRequest struct {
 
 func (x *AdvanceRequest) Reset() {
 	*x = AdvanceRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2639,7 @@ func (x *AdvanceRequest) String() string {
 func (*AdvanceRequest) ProtoMessage() {}
 
 func (x *AdvanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[33]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2652,7 @@ func (x *AdvanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceRequest.ProtoReflect.Descriptor instead.
 func (*AdvanceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{33}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AdvanceRequest) GetGroup() uint32 {
@@ -2597,7 +2678,7 @@ type AdvanceResponse struct {
 
 func (x *AdvanceResponse) Reset() {
 	*x = AdvanceResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +2690,7 @@ func (x *AdvanceResponse) String() string {
 func (*AdvanceResponse) ProtoMessage() {}
 
 func (x *AdvanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[34]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2622,7 +2703,7 @@ func (x *AdvanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceResponse.ProtoReflect.Descriptor instead.
 func (*AdvanceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{34}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AdvanceResponse) GetApplied() uint64 {
@@ -2641,7 +2722,7 @@ type ExportRequest struct {
 
 func (x *ExportRequest) Reset() {
 	*x = ExportRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2734,7 @@ func (x *ExportRequest) String() string {
 func (*ExportRequest) ProtoMessage() {}
 
 func (x *ExportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[35]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2747,7 @@ func (x *ExportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportRequest.ProtoReflect.Descriptor instead.
 func (*ExportRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{35}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExportRequest) GetGroup() uint32 {
@@ -2686,7 +2767,7 @@ type ExportResponse struct {
 
 func (x *ExportResponse) Reset() {
 	*x = ExportResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2779,7 @@ func (x *ExportResponse) String() string {
 func (*ExportResponse) ProtoMessage() {}
 
 func (x *ExportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[36]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2792,7 @@ func (x *ExportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportResponse.ProtoReflect.Descriptor instead.
 func (*ExportResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{36}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExportResponse) GetHead() *v1.GroupHead {
@@ -2749,7 +2830,7 @@ type WorkersRequest struct {
 
 func (x *WorkersRequest) Reset() {
 	*x = WorkersRequest{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2842,7 @@ func (x *WorkersRequest) String() string {
 func (*WorkersRequest) ProtoMessage() {}
 
 func (x *WorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[37]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2855,7 @@ func (x *WorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersRequest.ProtoReflect.Descriptor instead.
 func (*WorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{37}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WorkersRequest) GetGroup() string {
@@ -2839,7 +2920,7 @@ type WorkersResponse struct {
 
 func (x *WorkersResponse) Reset() {
 	*x = WorkersResponse{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +2932,7 @@ func (x *WorkersResponse) String() string {
 func (*WorkersResponse) ProtoMessage() {}
 
 func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[38]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +2945,7 @@ func (x *WorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkersResponse.ProtoReflect.Descriptor instead.
 func (*WorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{38}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WorkersResponse) GetWorkers() []*KnownWorker {
@@ -2900,7 +2981,7 @@ type IdleGroup struct {
 
 func (x *IdleGroup) Reset() {
 	*x = IdleGroup{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +2993,7 @@ func (x *IdleGroup) String() string {
 func (*IdleGroup) ProtoMessage() {}
 
 func (x *IdleGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[39]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3006,7 @@ func (x *IdleGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdleGroup.ProtoReflect.Descriptor instead.
 func (*IdleGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{39}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *IdleGroup) GetId() uint32 {
@@ -2966,7 +3047,7 @@ type KnownWorker struct {
 
 func (x *KnownWorker) Reset() {
 	*x = KnownWorker{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3059,7 @@ func (x *KnownWorker) String() string {
 func (*KnownWorker) ProtoMessage() {}
 
 func (x *KnownWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[40]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3072,7 @@ func (x *KnownWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownWorker.ProtoReflect.Descriptor instead.
 func (*KnownWorker) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{40}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *KnownWorker) GetGroup() string {
@@ -3095,7 +3176,7 @@ type WorkerSelf struct {
 
 func (x *WorkerSelf) Reset() {
 	*x = WorkerSelf{}
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3188,7 @@ func (x *WorkerSelf) String() string {
 func (*WorkerSelf) ProtoMessage() {}
 
 func (x *WorkerSelf) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_peer_proto_msgTypes[41]
+	mi := &file_waystation_peer_v1_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3201,7 @@ func (x *WorkerSelf) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerSelf.ProtoReflect.Descriptor instead.
 func (*WorkerSelf) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{41}
+	return file_waystation_peer_v1_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WorkerSelf) GetVersion() string {
@@ -3299,7 +3380,10 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\x12disk_reserve_bytes\x18\t \x01(\x04R\x10diskReserveBytes\x12B\n" +
 	"\vround_trips\x18\n" +
 	" \x03(\v2!.waystation.peer.v1.NodeRoundTripR\n" +
-	"roundTrips\";\n" +
+	"roundTrips\"\x15\n" +
+	"\x13WatchLeadersRequest\"O\n" +
+	"\x14WatchLeadersResponse\x127\n" +
+	"\x06groups\x18\x01 \x03(\v2\x1f.waystation.peer.v1.GroupReportR\x06groups\";\n" +
 	"\rNodeRoundTrip\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\fR\x04node\x12\x16\n" +
 	"\x06micros\x18\x02 \x01(\rR\x06micros\"\xbe\x03\n" +
@@ -3470,58 +3554,60 @@ func file_waystation_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_waystation_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_waystation_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_waystation_peer_v1_peer_proto_goTypes = []any{
-	(Liveness)(0),              // 0: waystation.peer.v1.Liveness
-	(*PromiseRequest)(nil),     // 1: waystation.peer.v1.PromiseRequest
-	(*PromiseResponse)(nil),    // 2: waystation.peer.v1.PromiseResponse
-	(*InfoRequest)(nil),        // 3: waystation.peer.v1.InfoRequest
-	(*InfoResponse)(nil),       // 4: waystation.peer.v1.InfoResponse
-	(*Node)(nil),               // 5: waystation.peer.v1.Node
-	(*JoinRequest)(nil),        // 6: waystation.peer.v1.JoinRequest
-	(*JoinResponse)(nil),       // 7: waystation.peer.v1.JoinResponse
-	(*ProposeRequest)(nil),     // 8: waystation.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),    // 9: waystation.peer.v1.ProposeResponse
-	(*SpreadRequest)(nil),      // 10: waystation.peer.v1.SpreadRequest
-	(*Fence)(nil),              // 11: waystation.peer.v1.Fence
-	(*Group)(nil),              // 12: waystation.peer.v1.Group
-	(*Namespace)(nil),          // 13: waystation.peer.v1.Namespace
-	(*Catalog)(nil),            // 14: waystation.peer.v1.Catalog
-	(*SpreadResponse)(nil),     // 15: waystation.peer.v1.SpreadResponse
-	(*MarkFolderRequest)(nil),  // 16: waystation.peer.v1.MarkFolderRequest
-	(*MarkFolderResponse)(nil), // 17: waystation.peer.v1.MarkFolderResponse
-	(*ReportRequest)(nil),      // 18: waystation.peer.v1.ReportRequest
-	(*ReportResponse)(nil),     // 19: waystation.peer.v1.ReportResponse
-	(*NodeRoundTrip)(nil),      // 20: waystation.peer.v1.NodeRoundTrip
-	(*GroupReport)(nil),        // 21: waystation.peer.v1.GroupReport
-	(*ReplicaProgress)(nil),    // 22: waystation.peer.v1.ReplicaProgress
-	(*SpellingRequest)(nil),    // 23: waystation.peer.v1.SpellingRequest
-	(*SpellingResponse)(nil),   // 24: waystation.peer.v1.SpellingResponse
-	(*DeliverRequest)(nil),     // 25: waystation.peer.v1.DeliverRequest
-	(*DeliverOpen)(nil),        // 26: waystation.peer.v1.DeliverOpen
-	(*DeliverSettlement)(nil),  // 27: waystation.peer.v1.DeliverSettlement
-	(*DeliverRenewal)(nil),     // 28: waystation.peer.v1.DeliverRenewal
-	(*DeliverResponse)(nil),    // 29: waystation.peer.v1.DeliverResponse
-	(*DeliverOpened)(nil),      // 30: waystation.peer.v1.DeliverOpened
-	(*DeliverOutcome)(nil),     // 31: waystation.peer.v1.DeliverOutcome
-	(*VerifyRequest)(nil),      // 32: waystation.peer.v1.VerifyRequest
-	(*VerifyResponse)(nil),     // 33: waystation.peer.v1.VerifyResponse
-	(*AdvanceRequest)(nil),     // 34: waystation.peer.v1.AdvanceRequest
-	(*AdvanceResponse)(nil),    // 35: waystation.peer.v1.AdvanceResponse
-	(*ExportRequest)(nil),      // 36: waystation.peer.v1.ExportRequest
-	(*ExportResponse)(nil),     // 37: waystation.peer.v1.ExportResponse
-	(*WorkersRequest)(nil),     // 38: waystation.peer.v1.WorkersRequest
-	(*WorkersResponse)(nil),    // 39: waystation.peer.v1.WorkersResponse
-	(*IdleGroup)(nil),          // 40: waystation.peer.v1.IdleGroup
-	(*KnownWorker)(nil),        // 41: waystation.peer.v1.KnownWorker
-	(*WorkerSelf)(nil),         // 42: waystation.peer.v1.WorkerSelf
-	nil,                        // 43: waystation.peer.v1.WorkerSelf.MetadataEntry
-	(*v1.Event)(nil),           // 44: waystation.v1.Event
-	(*v1.LeaseRef)(nil),        // 45: waystation.v1.LeaseRef
-	(*v1.Settlement)(nil),      // 46: waystation.v1.Settlement
-	(*v1.RenewResult)(nil),     // 47: waystation.v1.RenewResult
-	(*v1.Error)(nil),           // 48: waystation.v1.Error
-	(*v1.GroupHead)(nil),       // 49: waystation.v1.GroupHead
+	(Liveness)(0),                // 0: waystation.peer.v1.Liveness
+	(*PromiseRequest)(nil),       // 1: waystation.peer.v1.PromiseRequest
+	(*PromiseResponse)(nil),      // 2: waystation.peer.v1.PromiseResponse
+	(*InfoRequest)(nil),          // 3: waystation.peer.v1.InfoRequest
+	(*InfoResponse)(nil),         // 4: waystation.peer.v1.InfoResponse
+	(*Node)(nil),                 // 5: waystation.peer.v1.Node
+	(*JoinRequest)(nil),          // 6: waystation.peer.v1.JoinRequest
+	(*JoinResponse)(nil),         // 7: waystation.peer.v1.JoinResponse
+	(*ProposeRequest)(nil),       // 8: waystation.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),      // 9: waystation.peer.v1.ProposeResponse
+	(*SpreadRequest)(nil),        // 10: waystation.peer.v1.SpreadRequest
+	(*Fence)(nil),                // 11: waystation.peer.v1.Fence
+	(*Group)(nil),                // 12: waystation.peer.v1.Group
+	(*Namespace)(nil),            // 13: waystation.peer.v1.Namespace
+	(*Catalog)(nil),              // 14: waystation.peer.v1.Catalog
+	(*SpreadResponse)(nil),       // 15: waystation.peer.v1.SpreadResponse
+	(*MarkFolderRequest)(nil),    // 16: waystation.peer.v1.MarkFolderRequest
+	(*MarkFolderResponse)(nil),   // 17: waystation.peer.v1.MarkFolderResponse
+	(*ReportRequest)(nil),        // 18: waystation.peer.v1.ReportRequest
+	(*ReportResponse)(nil),       // 19: waystation.peer.v1.ReportResponse
+	(*WatchLeadersRequest)(nil),  // 20: waystation.peer.v1.WatchLeadersRequest
+	(*WatchLeadersResponse)(nil), // 21: waystation.peer.v1.WatchLeadersResponse
+	(*NodeRoundTrip)(nil),        // 22: waystation.peer.v1.NodeRoundTrip
+	(*GroupReport)(nil),          // 23: waystation.peer.v1.GroupReport
+	(*ReplicaProgress)(nil),      // 24: waystation.peer.v1.ReplicaProgress
+	(*SpellingRequest)(nil),      // 25: waystation.peer.v1.SpellingRequest
+	(*SpellingResponse)(nil),     // 26: waystation.peer.v1.SpellingResponse
+	(*DeliverRequest)(nil),       // 27: waystation.peer.v1.DeliverRequest
+	(*DeliverOpen)(nil),          // 28: waystation.peer.v1.DeliverOpen
+	(*DeliverSettlement)(nil),    // 29: waystation.peer.v1.DeliverSettlement
+	(*DeliverRenewal)(nil),       // 30: waystation.peer.v1.DeliverRenewal
+	(*DeliverResponse)(nil),      // 31: waystation.peer.v1.DeliverResponse
+	(*DeliverOpened)(nil),        // 32: waystation.peer.v1.DeliverOpened
+	(*DeliverOutcome)(nil),       // 33: waystation.peer.v1.DeliverOutcome
+	(*VerifyRequest)(nil),        // 34: waystation.peer.v1.VerifyRequest
+	(*VerifyResponse)(nil),       // 35: waystation.peer.v1.VerifyResponse
+	(*AdvanceRequest)(nil),       // 36: waystation.peer.v1.AdvanceRequest
+	(*AdvanceResponse)(nil),      // 37: waystation.peer.v1.AdvanceResponse
+	(*ExportRequest)(nil),        // 38: waystation.peer.v1.ExportRequest
+	(*ExportResponse)(nil),       // 39: waystation.peer.v1.ExportResponse
+	(*WorkersRequest)(nil),       // 40: waystation.peer.v1.WorkersRequest
+	(*WorkersResponse)(nil),      // 41: waystation.peer.v1.WorkersResponse
+	(*IdleGroup)(nil),            // 42: waystation.peer.v1.IdleGroup
+	(*KnownWorker)(nil),          // 43: waystation.peer.v1.KnownWorker
+	(*WorkerSelf)(nil),           // 44: waystation.peer.v1.WorkerSelf
+	nil,                          // 45: waystation.peer.v1.WorkerSelf.MetadataEntry
+	(*v1.Event)(nil),             // 46: waystation.v1.Event
+	(*v1.LeaseRef)(nil),          // 47: waystation.v1.LeaseRef
+	(*v1.Settlement)(nil),        // 48: waystation.v1.Settlement
+	(*v1.RenewResult)(nil),       // 49: waystation.v1.RenewResult
+	(*v1.Error)(nil),             // 50: waystation.v1.Error
+	(*v1.GroupHead)(nil),         // 51: waystation.v1.GroupHead
 }
 var file_waystation_peer_v1_peer_proto_depIdxs = []int32{
 	5,  // 0: waystation.peer.v1.JoinRequest.node:type_name -> waystation.peer.v1.Node
@@ -3531,32 +3617,33 @@ var file_waystation_peer_v1_peer_proto_depIdxs = []int32{
 	14, // 4: waystation.peer.v1.SpreadRequest.catalog:type_name -> waystation.peer.v1.Catalog
 	13, // 5: waystation.peer.v1.Catalog.namespaces:type_name -> waystation.peer.v1.Namespace
 	12, // 6: waystation.peer.v1.Catalog.groups:type_name -> waystation.peer.v1.Group
-	21, // 7: waystation.peer.v1.ReportResponse.groups:type_name -> waystation.peer.v1.GroupReport
-	44, // 8: waystation.peer.v1.ReportResponse.events:type_name -> waystation.v1.Event
-	20, // 9: waystation.peer.v1.ReportResponse.round_trips:type_name -> waystation.peer.v1.NodeRoundTrip
-	22, // 10: waystation.peer.v1.GroupReport.progress:type_name -> waystation.peer.v1.ReplicaProgress
-	26, // 11: waystation.peer.v1.DeliverRequest.open:type_name -> waystation.peer.v1.DeliverOpen
-	27, // 12: waystation.peer.v1.DeliverRequest.settlements:type_name -> waystation.peer.v1.DeliverSettlement
-	28, // 13: waystation.peer.v1.DeliverRequest.renewals:type_name -> waystation.peer.v1.DeliverRenewal
-	45, // 14: waystation.peer.v1.DeliverRequest.returns:type_name -> waystation.v1.LeaseRef
-	46, // 15: waystation.peer.v1.DeliverSettlement.settlement:type_name -> waystation.v1.Settlement
-	45, // 16: waystation.peer.v1.DeliverRenewal.lease:type_name -> waystation.v1.LeaseRef
-	30, // 17: waystation.peer.v1.DeliverResponse.opened:type_name -> waystation.peer.v1.DeliverOpened
-	31, // 18: waystation.peer.v1.DeliverResponse.settlements:type_name -> waystation.peer.v1.DeliverOutcome
-	31, // 19: waystation.peer.v1.DeliverResponse.renewals:type_name -> waystation.peer.v1.DeliverOutcome
-	47, // 20: waystation.peer.v1.DeliverResponse.revoked:type_name -> waystation.v1.RenewResult
-	48, // 21: waystation.peer.v1.DeliverOutcome.error:type_name -> waystation.v1.Error
-	49, // 22: waystation.peer.v1.ExportResponse.head:type_name -> waystation.v1.GroupHead
-	41, // 23: waystation.peer.v1.WorkersResponse.workers:type_name -> waystation.peer.v1.KnownWorker
-	40, // 24: waystation.peer.v1.WorkersResponse.idle:type_name -> waystation.peer.v1.IdleGroup
-	42, // 25: waystation.peer.v1.KnownWorker.self:type_name -> waystation.peer.v1.WorkerSelf
-	43, // 26: waystation.peer.v1.WorkerSelf.metadata:type_name -> waystation.peer.v1.WorkerSelf.MetadataEntry
-	0,  // 27: waystation.peer.v1.WorkerSelf.liveness:type_name -> waystation.peer.v1.Liveness
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	23, // 7: waystation.peer.v1.ReportResponse.groups:type_name -> waystation.peer.v1.GroupReport
+	46, // 8: waystation.peer.v1.ReportResponse.events:type_name -> waystation.v1.Event
+	22, // 9: waystation.peer.v1.ReportResponse.round_trips:type_name -> waystation.peer.v1.NodeRoundTrip
+	23, // 10: waystation.peer.v1.WatchLeadersResponse.groups:type_name -> waystation.peer.v1.GroupReport
+	24, // 11: waystation.peer.v1.GroupReport.progress:type_name -> waystation.peer.v1.ReplicaProgress
+	28, // 12: waystation.peer.v1.DeliverRequest.open:type_name -> waystation.peer.v1.DeliverOpen
+	29, // 13: waystation.peer.v1.DeliverRequest.settlements:type_name -> waystation.peer.v1.DeliverSettlement
+	30, // 14: waystation.peer.v1.DeliverRequest.renewals:type_name -> waystation.peer.v1.DeliverRenewal
+	47, // 15: waystation.peer.v1.DeliverRequest.returns:type_name -> waystation.v1.LeaseRef
+	48, // 16: waystation.peer.v1.DeliverSettlement.settlement:type_name -> waystation.v1.Settlement
+	47, // 17: waystation.peer.v1.DeliverRenewal.lease:type_name -> waystation.v1.LeaseRef
+	32, // 18: waystation.peer.v1.DeliverResponse.opened:type_name -> waystation.peer.v1.DeliverOpened
+	33, // 19: waystation.peer.v1.DeliverResponse.settlements:type_name -> waystation.peer.v1.DeliverOutcome
+	33, // 20: waystation.peer.v1.DeliverResponse.renewals:type_name -> waystation.peer.v1.DeliverOutcome
+	49, // 21: waystation.peer.v1.DeliverResponse.revoked:type_name -> waystation.v1.RenewResult
+	50, // 22: waystation.peer.v1.DeliverOutcome.error:type_name -> waystation.v1.Error
+	51, // 23: waystation.peer.v1.ExportResponse.head:type_name -> waystation.v1.GroupHead
+	43, // 24: waystation.peer.v1.WorkersResponse.workers:type_name -> waystation.peer.v1.KnownWorker
+	42, // 25: waystation.peer.v1.WorkersResponse.idle:type_name -> waystation.peer.v1.IdleGroup
+	44, // 26: waystation.peer.v1.KnownWorker.self:type_name -> waystation.peer.v1.WorkerSelf
+	45, // 27: waystation.peer.v1.WorkerSelf.metadata:type_name -> waystation.peer.v1.WorkerSelf.MetadataEntry
+	0,  // 28: waystation.peer.v1.WorkerSelf.liveness:type_name -> waystation.peer.v1.Liveness
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_peer_proto_init() }
@@ -3573,14 +3660,14 @@ func file_waystation_peer_v1_peer_proto_init() {
 		(*SpreadRequest_Catalog)(nil),
 		(*SpreadRequest_DroppedNamespace)(nil),
 	}
-	file_waystation_peer_v1_peer_proto_msgTypes[37].OneofWrappers = []any{}
+	file_waystation_peer_v1_peer_proto_msgTypes[39].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_peer_proto_rawDesc), len(file_waystation_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

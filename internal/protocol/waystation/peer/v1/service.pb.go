@@ -58,14 +58,15 @@ var File_waystation_peer_v1_service_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\n" +
-	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\xee \n" +
+	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\xd3!\n" +
 	"\x04Peer\x12I\n" +
 	"\x04Info\x12\x1f.waystation.peer.v1.InfoRequest\x1a .waystation.peer.v1.InfoResponse\x12R\n" +
 	"\aPromise\x12\".waystation.peer.v1.PromiseRequest\x1a#.waystation.peer.v1.PromiseResponse\x12I\n" +
 	"\x04Join\x12\x1f.waystation.peer.v1.JoinRequest\x1a .waystation.peer.v1.JoinResponse\x12R\n" +
 	"\aPropose\x12\".waystation.peer.v1.ProposeRequest\x1a#.waystation.peer.v1.ProposeResponse\x12O\n" +
 	"\x06Spread\x12!.waystation.peer.v1.SpreadRequest\x1a\".waystation.peer.v1.SpreadResponse\x12O\n" +
-	"\x06Report\x12!.waystation.peer.v1.ReportRequest\x1a\".waystation.peer.v1.ReportResponse\x12[\n" +
+	"\x06Report\x12!.waystation.peer.v1.ReportRequest\x1a\".waystation.peer.v1.ReportResponse\x12c\n" +
+	"\fWatchLeaders\x12'.waystation.peer.v1.WatchLeadersRequest\x1a(.waystation.peer.v1.WatchLeadersResponse0\x01\x12[\n" +
 	"\n" +
 	"MarkFolder\x12%.waystation.peer.v1.MarkFolderRequest\x1a&.waystation.peer.v1.MarkFolderResponse\x12R\n" +
 	"\aWorkers\x12\".waystation.peer.v1.WorkersRequest\x1a#.waystation.peer.v1.WorkersResponse\x12^\n" +
@@ -125,84 +126,86 @@ var file_waystation_peer_v1_service_proto_goTypes = []any{
 	(*ProposeRequest)(nil),             // 4: waystation.peer.v1.ProposeRequest
 	(*SpreadRequest)(nil),              // 5: waystation.peer.v1.SpreadRequest
 	(*ReportRequest)(nil),              // 6: waystation.peer.v1.ReportRequest
-	(*MarkFolderRequest)(nil),          // 7: waystation.peer.v1.MarkFolderRequest
-	(*WorkersRequest)(nil),             // 8: waystation.peer.v1.WorkersRequest
-	(*SlowPacketsRequest)(nil),         // 9: waystation.peer.v1.SlowPacketsRequest
-	(*DeliverRequest)(nil),             // 10: waystation.peer.v1.DeliverRequest
-	(*SpellingRequest)(nil),            // 11: waystation.peer.v1.SpellingRequest
-	(*SendToStreamRequest)(nil),        // 12: waystation.peer.v1.SendToStreamRequest
-	(*CancelToolCallRequest)(nil),      // 13: waystation.peer.v1.CancelToolCallRequest
-	(*BorrowRequest)(nil),              // 14: waystation.peer.v1.BorrowRequest
-	(*NotifyBorrowerRequest)(nil),      // 15: waystation.peer.v1.NotifyBorrowerRequest
-	(*TenantUseRequest)(nil),           // 16: waystation.peer.v1.TenantUseRequest
-	(*VerifyRequest)(nil),              // 17: waystation.peer.v1.VerifyRequest
-	(*AdvanceRequest)(nil),             // 18: waystation.peer.v1.AdvanceRequest
-	(*ExportRequest)(nil),              // 19: waystation.peer.v1.ExportRequest
-	(*AwaitAccessRequest)(nil),         // 20: waystation.peer.v1.AwaitAccessRequest
-	(*ShareUsageRequest)(nil),          // 21: waystation.peer.v1.ShareUsageRequest
-	(*LastOperationRequest)(nil),       // 22: waystation.peer.v1.LastOperationRequest
-	(*CountNamespaceRequest)(nil),      // 23: waystation.peer.v1.CountNamespaceRequest
-	(*AwaitDeletionRequest)(nil),       // 24: waystation.peer.v1.AwaitDeletionRequest
-	(*StoredBytesRequest)(nil),         // 25: waystation.peer.v1.StoredBytesRequest
-	(*CountGroupRequest)(nil),          // 26: waystation.peer.v1.CountGroupRequest
-	(*MarkGroupRequest)(nil),           // 27: waystation.peer.v1.MarkGroupRequest
-	(*ActivityRequest)(nil),            // 28: waystation.peer.v1.ActivityRequest
-	(*AheadRequest)(nil),               // 29: waystation.peer.v1.AheadRequest
-	(*ExpediteRequest)(nil),            // 30: waystation.peer.v1.ExpediteRequest
-	(*CountGroupsRequest)(nil),         // 31: waystation.peer.v1.CountGroupsRequest
-	(*RankReposRequest)(nil),           // 32: waystation.peer.v1.RankReposRequest
-	(*SearchReposRequest)(nil),         // 33: waystation.peer.v1.SearchReposRequest
-	(*CountDemandRequest)(nil),         // 34: waystation.peer.v1.CountDemandRequest
-	(*SampleFlowsRequest)(nil),         // 35: waystation.peer.v1.SampleFlowsRequest
-	(*CopyFlowsRequest)(nil),           // 36: waystation.peer.v1.CopyFlowsRequest
-	(*InspectRequest)(nil),             // 37: waystation.peer.v1.InspectRequest
-	(*ReadSamplesRequest)(nil),         // 38: waystation.peer.v1.ReadSamplesRequest
-	(*CancelRequest)(nil),              // 39: waystation.peer.v1.CancelRequest
-	(*ConfirmScrubRequest)(nil),        // 40: waystation.peer.v1.ConfirmScrubRequest
-	(*LastTimesRequest)(nil),           // 41: waystation.peer.v1.LastTimesRequest
-	(*NoteBackupRequest)(nil),          // 42: waystation.peer.v1.NoteBackupRequest
-	(*InfoResponse)(nil),               // 43: waystation.peer.v1.InfoResponse
-	(*PromiseResponse)(nil),            // 44: waystation.peer.v1.PromiseResponse
-	(*JoinResponse)(nil),               // 45: waystation.peer.v1.JoinResponse
-	(*ProposeResponse)(nil),            // 46: waystation.peer.v1.ProposeResponse
-	(*SpreadResponse)(nil),             // 47: waystation.peer.v1.SpreadResponse
-	(*ReportResponse)(nil),             // 48: waystation.peer.v1.ReportResponse
-	(*MarkFolderResponse)(nil),         // 49: waystation.peer.v1.MarkFolderResponse
-	(*WorkersResponse)(nil),            // 50: waystation.peer.v1.WorkersResponse
-	(*SlowPacketsResponse)(nil),        // 51: waystation.peer.v1.SlowPacketsResponse
-	(*DeliverResponse)(nil),            // 52: waystation.peer.v1.DeliverResponse
-	(*SpellingResponse)(nil),           // 53: waystation.peer.v1.SpellingResponse
-	(*SendToStreamResponse)(nil),       // 54: waystation.peer.v1.SendToStreamResponse
-	(*CancelToolCallResponse)(nil),     // 55: waystation.peer.v1.CancelToolCallResponse
-	(*BorrowResponse)(nil),             // 56: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerResponse)(nil),     // 57: waystation.peer.v1.NotifyBorrowerResponse
-	(*TenantUseResponse)(nil),          // 58: waystation.peer.v1.TenantUseResponse
-	(*VerifyResponse)(nil),             // 59: waystation.peer.v1.VerifyResponse
-	(*AdvanceResponse)(nil),            // 60: waystation.peer.v1.AdvanceResponse
-	(*ExportResponse)(nil),             // 61: waystation.peer.v1.ExportResponse
-	(*AwaitAccessResponse)(nil),        // 62: waystation.peer.v1.AwaitAccessResponse
-	(*ShareUsageResponse)(nil),         // 63: waystation.peer.v1.ShareUsageResponse
-	(*LastOperationResponse)(nil),      // 64: waystation.peer.v1.LastOperationResponse
-	(*CountNamespaceResponse)(nil),     // 65: waystation.peer.v1.CountNamespaceResponse
-	(*AwaitDeletionResponse)(nil),      // 66: waystation.peer.v1.AwaitDeletionResponse
-	(*StoredBytesResponse)(nil),        // 67: waystation.peer.v1.StoredBytesResponse
-	(*CountGroupResponse)(nil),         // 68: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupResponse)(nil),          // 69: waystation.peer.v1.MarkGroupResponse
-	(*ActivityResponse)(nil),           // 70: waystation.peer.v1.ActivityResponse
-	(*AheadResponse)(nil),              // 71: waystation.peer.v1.AheadResponse
-	(*ExpediteResponse)(nil),           // 72: waystation.peer.v1.ExpediteResponse
-	(*CountGroupsResponse)(nil),        // 73: waystation.peer.v1.CountGroupsResponse
-	(*RankReposResponse)(nil),          // 74: waystation.peer.v1.RankReposResponse
-	(*SearchReposResponse)(nil),        // 75: waystation.peer.v1.SearchReposResponse
-	(*CountDemandResponse)(nil),        // 76: waystation.peer.v1.CountDemandResponse
-	(*SampleFlowsResponse)(nil),        // 77: waystation.peer.v1.SampleFlowsResponse
-	(*CopyFlowsResponse)(nil),          // 78: waystation.peer.v1.CopyFlowsResponse
-	(*InspectResponse)(nil),            // 79: waystation.peer.v1.InspectResponse
-	(*ReadSamplesResponse)(nil),        // 80: waystation.peer.v1.ReadSamplesResponse
-	(*CancelResponse)(nil),             // 81: waystation.peer.v1.CancelResponse
-	(*ConfirmScrubResponse)(nil),       // 82: waystation.peer.v1.ConfirmScrubResponse
-	(*LastTimesResponse)(nil),          // 83: waystation.peer.v1.LastTimesResponse
-	(*NoteBackupResponse)(nil),         // 84: waystation.peer.v1.NoteBackupResponse
+	(*WatchLeadersRequest)(nil),        // 7: waystation.peer.v1.WatchLeadersRequest
+	(*MarkFolderRequest)(nil),          // 8: waystation.peer.v1.MarkFolderRequest
+	(*WorkersRequest)(nil),             // 9: waystation.peer.v1.WorkersRequest
+	(*SlowPacketsRequest)(nil),         // 10: waystation.peer.v1.SlowPacketsRequest
+	(*DeliverRequest)(nil),             // 11: waystation.peer.v1.DeliverRequest
+	(*SpellingRequest)(nil),            // 12: waystation.peer.v1.SpellingRequest
+	(*SendToStreamRequest)(nil),        // 13: waystation.peer.v1.SendToStreamRequest
+	(*CancelToolCallRequest)(nil),      // 14: waystation.peer.v1.CancelToolCallRequest
+	(*BorrowRequest)(nil),              // 15: waystation.peer.v1.BorrowRequest
+	(*NotifyBorrowerRequest)(nil),      // 16: waystation.peer.v1.NotifyBorrowerRequest
+	(*TenantUseRequest)(nil),           // 17: waystation.peer.v1.TenantUseRequest
+	(*VerifyRequest)(nil),              // 18: waystation.peer.v1.VerifyRequest
+	(*AdvanceRequest)(nil),             // 19: waystation.peer.v1.AdvanceRequest
+	(*ExportRequest)(nil),              // 20: waystation.peer.v1.ExportRequest
+	(*AwaitAccessRequest)(nil),         // 21: waystation.peer.v1.AwaitAccessRequest
+	(*ShareUsageRequest)(nil),          // 22: waystation.peer.v1.ShareUsageRequest
+	(*LastOperationRequest)(nil),       // 23: waystation.peer.v1.LastOperationRequest
+	(*CountNamespaceRequest)(nil),      // 24: waystation.peer.v1.CountNamespaceRequest
+	(*AwaitDeletionRequest)(nil),       // 25: waystation.peer.v1.AwaitDeletionRequest
+	(*StoredBytesRequest)(nil),         // 26: waystation.peer.v1.StoredBytesRequest
+	(*CountGroupRequest)(nil),          // 27: waystation.peer.v1.CountGroupRequest
+	(*MarkGroupRequest)(nil),           // 28: waystation.peer.v1.MarkGroupRequest
+	(*ActivityRequest)(nil),            // 29: waystation.peer.v1.ActivityRequest
+	(*AheadRequest)(nil),               // 30: waystation.peer.v1.AheadRequest
+	(*ExpediteRequest)(nil),            // 31: waystation.peer.v1.ExpediteRequest
+	(*CountGroupsRequest)(nil),         // 32: waystation.peer.v1.CountGroupsRequest
+	(*RankReposRequest)(nil),           // 33: waystation.peer.v1.RankReposRequest
+	(*SearchReposRequest)(nil),         // 34: waystation.peer.v1.SearchReposRequest
+	(*CountDemandRequest)(nil),         // 35: waystation.peer.v1.CountDemandRequest
+	(*SampleFlowsRequest)(nil),         // 36: waystation.peer.v1.SampleFlowsRequest
+	(*CopyFlowsRequest)(nil),           // 37: waystation.peer.v1.CopyFlowsRequest
+	(*InspectRequest)(nil),             // 38: waystation.peer.v1.InspectRequest
+	(*ReadSamplesRequest)(nil),         // 39: waystation.peer.v1.ReadSamplesRequest
+	(*CancelRequest)(nil),              // 40: waystation.peer.v1.CancelRequest
+	(*ConfirmScrubRequest)(nil),        // 41: waystation.peer.v1.ConfirmScrubRequest
+	(*LastTimesRequest)(nil),           // 42: waystation.peer.v1.LastTimesRequest
+	(*NoteBackupRequest)(nil),          // 43: waystation.peer.v1.NoteBackupRequest
+	(*InfoResponse)(nil),               // 44: waystation.peer.v1.InfoResponse
+	(*PromiseResponse)(nil),            // 45: waystation.peer.v1.PromiseResponse
+	(*JoinResponse)(nil),               // 46: waystation.peer.v1.JoinResponse
+	(*ProposeResponse)(nil),            // 47: waystation.peer.v1.ProposeResponse
+	(*SpreadResponse)(nil),             // 48: waystation.peer.v1.SpreadResponse
+	(*ReportResponse)(nil),             // 49: waystation.peer.v1.ReportResponse
+	(*WatchLeadersResponse)(nil),       // 50: waystation.peer.v1.WatchLeadersResponse
+	(*MarkFolderResponse)(nil),         // 51: waystation.peer.v1.MarkFolderResponse
+	(*WorkersResponse)(nil),            // 52: waystation.peer.v1.WorkersResponse
+	(*SlowPacketsResponse)(nil),        // 53: waystation.peer.v1.SlowPacketsResponse
+	(*DeliverResponse)(nil),            // 54: waystation.peer.v1.DeliverResponse
+	(*SpellingResponse)(nil),           // 55: waystation.peer.v1.SpellingResponse
+	(*SendToStreamResponse)(nil),       // 56: waystation.peer.v1.SendToStreamResponse
+	(*CancelToolCallResponse)(nil),     // 57: waystation.peer.v1.CancelToolCallResponse
+	(*BorrowResponse)(nil),             // 58: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerResponse)(nil),     // 59: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseResponse)(nil),          // 60: waystation.peer.v1.TenantUseResponse
+	(*VerifyResponse)(nil),             // 61: waystation.peer.v1.VerifyResponse
+	(*AdvanceResponse)(nil),            // 62: waystation.peer.v1.AdvanceResponse
+	(*ExportResponse)(nil),             // 63: waystation.peer.v1.ExportResponse
+	(*AwaitAccessResponse)(nil),        // 64: waystation.peer.v1.AwaitAccessResponse
+	(*ShareUsageResponse)(nil),         // 65: waystation.peer.v1.ShareUsageResponse
+	(*LastOperationResponse)(nil),      // 66: waystation.peer.v1.LastOperationResponse
+	(*CountNamespaceResponse)(nil),     // 67: waystation.peer.v1.CountNamespaceResponse
+	(*AwaitDeletionResponse)(nil),      // 68: waystation.peer.v1.AwaitDeletionResponse
+	(*StoredBytesResponse)(nil),        // 69: waystation.peer.v1.StoredBytesResponse
+	(*CountGroupResponse)(nil),         // 70: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupResponse)(nil),          // 71: waystation.peer.v1.MarkGroupResponse
+	(*ActivityResponse)(nil),           // 72: waystation.peer.v1.ActivityResponse
+	(*AheadResponse)(nil),              // 73: waystation.peer.v1.AheadResponse
+	(*ExpediteResponse)(nil),           // 74: waystation.peer.v1.ExpediteResponse
+	(*CountGroupsResponse)(nil),        // 75: waystation.peer.v1.CountGroupsResponse
+	(*RankReposResponse)(nil),          // 76: waystation.peer.v1.RankReposResponse
+	(*SearchReposResponse)(nil),        // 77: waystation.peer.v1.SearchReposResponse
+	(*CountDemandResponse)(nil),        // 78: waystation.peer.v1.CountDemandResponse
+	(*SampleFlowsResponse)(nil),        // 79: waystation.peer.v1.SampleFlowsResponse
+	(*CopyFlowsResponse)(nil),          // 80: waystation.peer.v1.CopyFlowsResponse
+	(*InspectResponse)(nil),            // 81: waystation.peer.v1.InspectResponse
+	(*ReadSamplesResponse)(nil),        // 82: waystation.peer.v1.ReadSamplesResponse
+	(*CancelResponse)(nil),             // 83: waystation.peer.v1.CancelResponse
+	(*ConfirmScrubResponse)(nil),       // 84: waystation.peer.v1.ConfirmScrubResponse
+	(*LastTimesResponse)(nil),          // 85: waystation.peer.v1.LastTimesResponse
+	(*NoteBackupResponse)(nil),         // 86: waystation.peer.v1.NoteBackupResponse
 }
 var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	0,  // 0: waystation.peer.v1.wire_service:extendee -> google.protobuf.MethodOptions
@@ -213,86 +216,88 @@ var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	4,  // 5: waystation.peer.v1.Peer.Propose:input_type -> waystation.peer.v1.ProposeRequest
 	5,  // 6: waystation.peer.v1.Peer.Spread:input_type -> waystation.peer.v1.SpreadRequest
 	6,  // 7: waystation.peer.v1.Peer.Report:input_type -> waystation.peer.v1.ReportRequest
-	7,  // 8: waystation.peer.v1.Peer.MarkFolder:input_type -> waystation.peer.v1.MarkFolderRequest
-	8,  // 9: waystation.peer.v1.Peer.Workers:input_type -> waystation.peer.v1.WorkersRequest
-	9,  // 10: waystation.peer.v1.Peer.SlowPackets:input_type -> waystation.peer.v1.SlowPacketsRequest
-	10, // 11: waystation.peer.v1.Peer.Deliver:input_type -> waystation.peer.v1.DeliverRequest
-	11, // 12: waystation.peer.v1.Peer.Spelling:input_type -> waystation.peer.v1.SpellingRequest
-	12, // 13: waystation.peer.v1.Peer.SendToStream:input_type -> waystation.peer.v1.SendToStreamRequest
-	13, // 14: waystation.peer.v1.Peer.CancelToolCall:input_type -> waystation.peer.v1.CancelToolCallRequest
-	14, // 15: waystation.peer.v1.Peer.Borrow:input_type -> waystation.peer.v1.BorrowRequest
-	15, // 16: waystation.peer.v1.Peer.NotifyBorrower:input_type -> waystation.peer.v1.NotifyBorrowerRequest
-	16, // 17: waystation.peer.v1.Peer.TenantUse:input_type -> waystation.peer.v1.TenantUseRequest
-	17, // 18: waystation.peer.v1.Peer.Verify:input_type -> waystation.peer.v1.VerifyRequest
-	18, // 19: waystation.peer.v1.Peer.Advance:input_type -> waystation.peer.v1.AdvanceRequest
-	19, // 20: waystation.peer.v1.Peer.Export:input_type -> waystation.peer.v1.ExportRequest
-	20, // 21: waystation.peer.v1.Peer.AwaitAccess:input_type -> waystation.peer.v1.AwaitAccessRequest
-	21, // 22: waystation.peer.v1.Peer.ShareUsage:input_type -> waystation.peer.v1.ShareUsageRequest
-	22, // 23: waystation.peer.v1.Peer.LastOperation:input_type -> waystation.peer.v1.LastOperationRequest
-	23, // 24: waystation.peer.v1.Peer.CountNamespace:input_type -> waystation.peer.v1.CountNamespaceRequest
-	24, // 25: waystation.peer.v1.Peer.AwaitDeletion:input_type -> waystation.peer.v1.AwaitDeletionRequest
-	25, // 26: waystation.peer.v1.Peer.StoredBytes:input_type -> waystation.peer.v1.StoredBytesRequest
-	26, // 27: waystation.peer.v1.Peer.CountGroup:input_type -> waystation.peer.v1.CountGroupRequest
-	27, // 28: waystation.peer.v1.Peer.MarkGroup:input_type -> waystation.peer.v1.MarkGroupRequest
-	28, // 29: waystation.peer.v1.Peer.Activity:input_type -> waystation.peer.v1.ActivityRequest
-	29, // 30: waystation.peer.v1.Peer.Ahead:input_type -> waystation.peer.v1.AheadRequest
-	30, // 31: waystation.peer.v1.Peer.Expedite:input_type -> waystation.peer.v1.ExpediteRequest
-	31, // 32: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
-	32, // 33: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
-	33, // 34: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
-	34, // 35: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
-	35, // 36: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
-	36, // 37: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
-	37, // 38: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
-	38, // 39: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
-	39, // 40: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
-	40, // 41: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
-	41, // 42: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
-	42, // 43: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
-	43, // 44: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	44, // 45: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	45, // 46: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	46, // 47: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	47, // 48: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	48, // 49: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	49, // 50: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
-	50, // 51: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	51, // 52: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
-	52, // 53: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	53, // 54: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	54, // 55: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
-	55, // 56: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
-	56, // 57: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
-	57, // 58: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
-	58, // 59: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
-	59, // 60: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	60, // 61: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	61, // 62: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
-	62, // 63: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
-	63, // 64: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
-	64, // 65: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
-	65, // 66: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
-	66, // 67: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
-	67, // 68: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
-	68, // 69: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
-	69, // 70: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
-	70, // 71: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
-	71, // 72: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
-	72, // 73: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
-	73, // 74: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
-	74, // 75: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
-	75, // 76: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
-	76, // 77: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
-	77, // 78: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
-	78, // 79: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
-	79, // 80: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
-	80, // 81: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
-	81, // 82: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
-	82, // 83: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
-	83, // 84: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
-	84, // 85: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
-	44, // [44:86] is the sub-list for method output_type
-	2,  // [2:44] is the sub-list for method input_type
+	7,  // 8: waystation.peer.v1.Peer.WatchLeaders:input_type -> waystation.peer.v1.WatchLeadersRequest
+	8,  // 9: waystation.peer.v1.Peer.MarkFolder:input_type -> waystation.peer.v1.MarkFolderRequest
+	9,  // 10: waystation.peer.v1.Peer.Workers:input_type -> waystation.peer.v1.WorkersRequest
+	10, // 11: waystation.peer.v1.Peer.SlowPackets:input_type -> waystation.peer.v1.SlowPacketsRequest
+	11, // 12: waystation.peer.v1.Peer.Deliver:input_type -> waystation.peer.v1.DeliverRequest
+	12, // 13: waystation.peer.v1.Peer.Spelling:input_type -> waystation.peer.v1.SpellingRequest
+	13, // 14: waystation.peer.v1.Peer.SendToStream:input_type -> waystation.peer.v1.SendToStreamRequest
+	14, // 15: waystation.peer.v1.Peer.CancelToolCall:input_type -> waystation.peer.v1.CancelToolCallRequest
+	15, // 16: waystation.peer.v1.Peer.Borrow:input_type -> waystation.peer.v1.BorrowRequest
+	16, // 17: waystation.peer.v1.Peer.NotifyBorrower:input_type -> waystation.peer.v1.NotifyBorrowerRequest
+	17, // 18: waystation.peer.v1.Peer.TenantUse:input_type -> waystation.peer.v1.TenantUseRequest
+	18, // 19: waystation.peer.v1.Peer.Verify:input_type -> waystation.peer.v1.VerifyRequest
+	19, // 20: waystation.peer.v1.Peer.Advance:input_type -> waystation.peer.v1.AdvanceRequest
+	20, // 21: waystation.peer.v1.Peer.Export:input_type -> waystation.peer.v1.ExportRequest
+	21, // 22: waystation.peer.v1.Peer.AwaitAccess:input_type -> waystation.peer.v1.AwaitAccessRequest
+	22, // 23: waystation.peer.v1.Peer.ShareUsage:input_type -> waystation.peer.v1.ShareUsageRequest
+	23, // 24: waystation.peer.v1.Peer.LastOperation:input_type -> waystation.peer.v1.LastOperationRequest
+	24, // 25: waystation.peer.v1.Peer.CountNamespace:input_type -> waystation.peer.v1.CountNamespaceRequest
+	25, // 26: waystation.peer.v1.Peer.AwaitDeletion:input_type -> waystation.peer.v1.AwaitDeletionRequest
+	26, // 27: waystation.peer.v1.Peer.StoredBytes:input_type -> waystation.peer.v1.StoredBytesRequest
+	27, // 28: waystation.peer.v1.Peer.CountGroup:input_type -> waystation.peer.v1.CountGroupRequest
+	28, // 29: waystation.peer.v1.Peer.MarkGroup:input_type -> waystation.peer.v1.MarkGroupRequest
+	29, // 30: waystation.peer.v1.Peer.Activity:input_type -> waystation.peer.v1.ActivityRequest
+	30, // 31: waystation.peer.v1.Peer.Ahead:input_type -> waystation.peer.v1.AheadRequest
+	31, // 32: waystation.peer.v1.Peer.Expedite:input_type -> waystation.peer.v1.ExpediteRequest
+	32, // 33: waystation.peer.v1.Peer.CountGroups:input_type -> waystation.peer.v1.CountGroupsRequest
+	33, // 34: waystation.peer.v1.Peer.RankRepos:input_type -> waystation.peer.v1.RankReposRequest
+	34, // 35: waystation.peer.v1.Peer.SearchRepos:input_type -> waystation.peer.v1.SearchReposRequest
+	35, // 36: waystation.peer.v1.Peer.CountDemand:input_type -> waystation.peer.v1.CountDemandRequest
+	36, // 37: waystation.peer.v1.Peer.SampleFlows:input_type -> waystation.peer.v1.SampleFlowsRequest
+	37, // 38: waystation.peer.v1.Peer.CopyFlows:input_type -> waystation.peer.v1.CopyFlowsRequest
+	38, // 39: waystation.peer.v1.Peer.Inspect:input_type -> waystation.peer.v1.InspectRequest
+	39, // 40: waystation.peer.v1.Peer.ReadSamples:input_type -> waystation.peer.v1.ReadSamplesRequest
+	40, // 41: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
+	41, // 42: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
+	42, // 43: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
+	43, // 44: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
+	44, // 45: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	45, // 46: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	46, // 47: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	47, // 48: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	48, // 49: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	49, // 50: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	50, // 51: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
+	51, // 52: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
+	52, // 53: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	53, // 54: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
+	54, // 55: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	55, // 56: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	56, // 57: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
+	57, // 58: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
+	58, // 59: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
+	59, // 60: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
+	60, // 61: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
+	61, // 62: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	62, // 63: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	63, // 64: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
+	64, // 65: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
+	65, // 66: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
+	66, // 67: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
+	67, // 68: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
+	68, // 69: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
+	69, // 70: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
+	70, // 71: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
+	71, // 72: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
+	72, // 73: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
+	73, // 74: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
+	74, // 75: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
+	75, // 76: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
+	76, // 77: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
+	77, // 78: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
+	78, // 79: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
+	79, // 80: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
+	80, // 81: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
+	81, // 82: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
+	82, // 83: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
+	83, // 84: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
+	84, // 85: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
+	85, // 86: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
+	86, // 87: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
+	45, // [45:88] is the sub-list for method output_type
+	2,  // [2:45] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
 	0,  // [0:2] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

@@ -25,6 +25,7 @@ const (
 	Peer_Propose_FullMethodName        = "/waystation.peer.v1.Peer/Propose"
 	Peer_Spread_FullMethodName         = "/waystation.peer.v1.Peer/Spread"
 	Peer_Report_FullMethodName         = "/waystation.peer.v1.Peer/Report"
+	Peer_WatchLeaders_FullMethodName   = "/waystation.peer.v1.Peer/WatchLeaders"
 	Peer_MarkFolder_FullMethodName     = "/waystation.peer.v1.Peer/MarkFolder"
 	Peer_Workers_FullMethodName        = "/waystation.peer.v1.Peer/Workers"
 	Peer_SlowPackets_FullMethodName    = "/waystation.peer.v1.Peer/SlowPackets"
@@ -86,6 +87,8 @@ type PeerClient interface {
 	Spread(ctx context.Context, in *SpreadRequest, opts ...grpc.CallOption) (*SpreadResponse, error)
 	// Report returns the status of the callee's replicas.
 	Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error)
+	// WatchLeaders streams the leaders that the callee's replicas of partitions know: at once, and then after every change.
+	WatchLeaders(ctx context.Context, in *WatchLeadersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchLeadersResponse], error)
 	// MarkFolder makes older versions refuse the callee's data folder. Every node must have answered
 	// before the feature level is raised.
 	MarkFolder(ctx context.Context, in *MarkFolderRequest, opts ...grpc.CallOption) (*MarkFolderResponse, error)
@@ -240,6 +243,25 @@ func (c *peerClient) Report(ctx context.Context, in *ReportRequest, opts ...grpc
 	return out, nil
 }
 
+func (c *peerClient) WatchLeaders(ctx context.Context, in *WatchLeadersRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchLeadersResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[0], Peer_WatchLeaders_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WatchLeadersRequest, WatchLeadersResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_WatchLeadersClient = grpc.ServerStreamingClient[WatchLeadersResponse]
+
 func (c *peerClient) MarkFolder(ctx context.Context, in *MarkFolderRequest, opts ...grpc.CallOption) (*MarkFolderResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(MarkFolderResponse)
@@ -272,7 +294,7 @@ func (c *peerClient) SlowPackets(ctx context.Context, in *SlowPacketsRequest, op
 
 func (c *peerClient) Deliver(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[DeliverRequest, DeliverResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[0], Peer_Deliver_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[1], Peer_Deliver_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -345,7 +367,7 @@ func (c *peerClient) TenantUse(ctx context.Context, in *TenantUseRequest, opts .
 
 func (c *peerClient) Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[VerifyResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[1], Peer_Verify_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[2], Peer_Verify_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -374,7 +396,7 @@ func (c *peerClient) Advance(ctx context.Context, in *AdvanceRequest, opts ...gr
 
 func (c *peerClient) Export(ctx context.Context, in *ExportRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[2], Peer_Export_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[3], Peer_Export_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -644,6 +666,8 @@ type PeerServer interface {
 	Spread(context.Context, *SpreadRequest) (*SpreadResponse, error)
 	// Report returns the status of the callee's replicas.
 	Report(context.Context, *ReportRequest) (*ReportResponse, error)
+	// WatchLeaders streams the leaders that the callee's replicas of partitions know: at once, and then after every change.
+	WatchLeaders(*WatchLeadersRequest, grpc.ServerStreamingServer[WatchLeadersResponse]) error
 	// MarkFolder makes older versions refuse the callee's data folder. Every node must have answered
 	// before the feature level is raised.
 	MarkFolder(context.Context, *MarkFolderRequest) (*MarkFolderResponse, error)
@@ -755,6 +779,9 @@ func (UnimplementedPeerServer) Spread(context.Context, *SpreadRequest) (*SpreadR
 }
 func (UnimplementedPeerServer) Report(context.Context, *ReportRequest) (*ReportResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Report not implemented")
+}
+func (UnimplementedPeerServer) WatchLeaders(*WatchLeadersRequest, grpc.ServerStreamingServer[WatchLeadersResponse]) error {
+	return status.Error(codes.Unimplemented, "method WatchLeaders not implemented")
 }
 func (UnimplementedPeerServer) MarkFolder(context.Context, *MarkFolderRequest) (*MarkFolderResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method MarkFolder not implemented")
@@ -992,6 +1019,17 @@ func _Peer_Report_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	}
 	return interceptor(ctx, in, info, handler)
 }
+
+func _Peer_WatchLeaders_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchLeadersRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(PeerServer).WatchLeaders(m, &grpc.GenericServerStream[WatchLeadersRequest, WatchLeadersResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Peer_WatchLeadersServer = grpc.ServerStreamingServer[WatchLeadersResponse]
 
 func _Peer_MarkFolder_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(MarkFolderRequest)
@@ -1781,6 +1819,11 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "WatchLeaders",
+			Handler:       _Peer_WatchLeaders_Handler,
+			ServerStreams: true,
+		},
 		{
 			StreamName:    "Deliver",
 			Handler:       _Peer_Deliver_Handler,
