@@ -92,7 +92,7 @@ agent-hook-time: ## Time the installed hook of a coding agent, RUNS=500 times a 
 	$(if $(WAYSTATION_BIN),,CGO_ENABLED=0 go build -pgo=$(PROFILE) -o "$$dir/waystation" . &&) \
 	WAYSTATION_BIN="$(or $(abspath $(WAYSTATION_BIN)),$$dir/waystation)" go test -run '^$$' -bench InstalledHook -benchtime $(or $(RUNS),500)x ./node/internal/apps/agenthook
 
-.PHONY: sim sim-time sim-placement sim-gossip sim-planted
+.PHONY: sim sim-time sim-placement sim-gossip sim-traffic sim-planted
 MINUTES ?= 5
 EVENTS  ?= 8000
 
@@ -107,6 +107,9 @@ sim-placement: ## Place PARTITIONS=1024 on NODES=300 in three zones, lose a zone
 
 sim-gossip: ## Simulate gossip between NODES=300 in three zones, and print how long a lost zone takes to settle and to return
 	go test ./cluster/gossip -run '^TestThreeZones$$' -v -timeout 0 -nodes $(or $(NODES),300) -calm 1m
+
+sim-traffic: ## Count the messages between NODES=30 whole nodes in memory, idle and with one worker and one sender
+	go test -C systemtest/whole -count=1 -run '^TestTraffic$$' -timeout 0 -nodes $(or $(NODES),30)
 
 sim-planted: ## Break the rules of docs/internals/replication.md on purpose and show how the simulator finds each; KEEP=300 rewrites the scripts
 	go test -tags planted ./systemtest/sim -run '^TestPlanted$$' -v -timeout 0 -keep $(or $(KEEP),0)

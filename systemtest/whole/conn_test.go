@@ -18,7 +18,8 @@ type conn struct {
 	local, remote net.Addr
 	in, out       *pipe
 	card          *networkCard
-	closed        func() // removes the connection from the network's list
+	closed        func()       // removes the connection from the network's list
+	written       func([]byte) // if set, sees the bytes of each write
 }
 
 // pipe is one direction of a connection.
@@ -158,6 +159,9 @@ func (c *conn) read(b []byte) (int, error) {
 // Write implements net.Conn. As in TCP, a write fails because the peer's reset has arrived, so reads no
 // longer block after that.
 func (c *conn) Write(b []byte) (int, error) {
+	if c.written != nil {
+		c.written(b)
+	}
 	n, err := c.write(b)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.in.mu.Lock()

@@ -29,6 +29,8 @@ import (
 type machine struct {
 	drainTimeout time.Duration // 0 selects the default timeout
 	logBytes     int64         // the limit on the raft logs from the next start on; 0 selects the default limit
+	partitions   int           // 0 selects 3
+	heapLimit    int64         // 0 selects processMemory
 
 	t       *testing.T
 	net     *network
@@ -70,20 +72,28 @@ func newCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, se
 func newSecuredCluster(t *testing.T, nodes int, rng *rand.Rand, logger *slog.Logger, seed config.Seed, s *secrets) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork(), secrets: s}
-	for i := range nodes {
-		m := &machine{
-			t: t, net: c.net, secrets: s, host: hostOf(i), name: fmt.Sprintf("n%d", i+1), join: "none",
-			rng: rand.New(rand.NewPCG(rng.Uint64(), rng.Uint64())), seed: seed, dir: t.TempDir(), fs: vfs.NewMem(),
-		}
-		m.logger = logger.With("node", m.name)
-		if i > 0 {
-			m.join = c.machines[0].addr(gossipPort)
-		}
-		c.machines = append(c.machines, m)
+	for range nodes {
+		m := c.addMachine(rng, logger)
+		m.seed = seed
 		m.start()
 		m.awaitReady()
 	}
 	return c
+}
+
+// addMachine adds a machine, and does not start its node.
+func (c *cluster) addMachine(rng *rand.Rand, logger *slog.Logger) *machine {
+	i := len(c.machines)
+	m := &machine{
+		t: c.t, net: c.net, secrets: c.secrets, host: hostOf(i), name: fmt.Sprintf("n%d", i+1), join: "none",
+		rng: rand.New(rand.NewPCG(rng.Uint64(), rng.Uint64())), seed: config.Default().Seed, dir: c.t.TempDir(), fs: vfs.NewMem(),
+	}
+	m.logger = logger.With("node", m.name)
+	if i > 0 {
+		m.join = c.machines[0].addr(gossipPort)
+	}
+	c.machines = append(c.machines, m)
+	return m
 }
 
 // addresses returns the gRPC addresses of all nodes, separated by commas.
@@ -128,7 +138,7 @@ func (m *machine) config() config.Config {
 	c := config.Default()
 	c.Name, c.DataDir, c.Join = m.name, m.dir, m.join
 	c.Listen, c.HTTP, c.Gossip, c.Peer = m.addr(grpcPort), m.addr(httpPort), m.addr(gossipPort), m.addr(peerPort)
-	c.MemoryLimit, c.Partitions, c.Seed = 256*config.MiB, 3, m.seed
+	c.MemoryLimit, c.Partitions, c.Seed = 256*config.MiB, cmp.Or(m.partitions, 3), m.seed
 	// Disable both: free disk space is read from the real disk, and the linger uses the kernel's
 	// timers. Neither is part of the bubble.
 	c.Limits.DiskReserve, c.Limits.Linger = 0, 0
@@ -158,7 +168,9 @@ func (m *machine) start() {
 	network := &trial.Network{
 		Gossip: netip.MustParseAddrPort(cfg.Gossip), Peer: cfg.Peer, Dial: l.card.dial, Listen: l.card.listen, ListenGossip: l.card.gossip,
 	}
-	go func() { l.ended <- trial.Run(ctx, cfg, disk, network, processMemory, io.Discard, m.logger) }()
+	go func() {
+		l.ended <- trial.Run(ctx, cfg, disk, network, cmp.Or(m.heapLimit, processMemory), io.Discard, m.logger)
+	}()
 }
 
 // open returns the disk for a process. A random part of the unsynced writes is lost when the

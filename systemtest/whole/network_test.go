@@ -21,6 +21,7 @@ type network struct {
 	packets map[string]*gossipSocket
 	conns   map[*conn]struct{} // both ends
 	dialled int
+	traffic *traffic // nil unless the messages are counted
 }
 
 // networkCard is one process's access to the network. Killing the process unplugs its card; the
@@ -65,6 +66,9 @@ func (c *networkCard) dial(_ context.Context, _, addr string) (net.Conn, error) 
 			defer n.mu.Unlock()
 			delete(n.conns, end)
 		}
+	}
+	if n.traffic != nil && c.host != clientHost {
+		n.traffic.watch(here, there, to.Port)
 	}
 	l.arrived <- there
 	return here, nil
@@ -220,6 +224,9 @@ func (p *gossipSocket) WriteToAddress(b []byte, a memberlist.Address) (time.Time
 	n := p.card.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if n.traffic != nil {
+		n.traffic.countGossip(p.card.host)
+	}
 	now := time.Now()
 	to := n.packets[a.Addr]
 	if p.card.unplugged || p.card.frozen || to == nil || to.card.frozen {
