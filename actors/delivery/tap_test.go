@@ -14,19 +14,20 @@ import (
 // or spoil.
 type partitionTap struct {
 	*actors.Partition
-	mu       sync.Mutex
-	holds    bool
-	barriers []func(error) // held
-	rounds   int           // barriers asked for
-	commands callGate
-	grants   callGate
-	settles  callGate
-	spoil    func(data []byte, err error) ([]byte, error)
-	latency  time.Duration // the delay added to commands
-	onRead   func(payloads int)
-	viewErr  error
-	change   func(*repository.Settle) // for the next settlement
-	refuse   int                      // commands that are still to be refused
+	mu        sync.Mutex
+	holds     bool
+	barriers  []func(error) // held
+	rounds    int           // barriers asked for
+	commands  callGate
+	grants    callGate
+	settles   callGate
+	spoil     func(data []byte, err error) ([]byte, error)
+	latency   time.Duration // the delay added to commands
+	grantTime time.Duration // the delay added to grants
+	onRead    func(payloads int)
+	viewErr   error
+	change    func(*repository.Settle) // for the next settlement
+	refuse    int                      // commands that are still to be refused
 }
 
 // Barrier is the partition's, unless it is held.
@@ -162,10 +163,15 @@ func (p *partitionTap) Command(add func(*repository.EntryBuilder), done func(*re
 // Grant is the partition's, unless it is held.
 func (p *partitionTap) Grant(g *repository.Grant, done func(*repository.GrantResult, error)) {
 	p.mu.Lock()
-	kept := p.grants.keep(func() { p.Partition.Grant(g, done) })
+	call := func() { p.Partition.Grant(g, done) }
+	kept, latency := p.grants.keep(call), p.grantTime
 	p.mu.Unlock()
-	if !kept {
-		p.Partition.Grant(g, done)
+	switch {
+	case kept:
+	case latency > 0:
+		time.AfterFunc(latency, call)
+	default:
+		call()
 	}
 }
 

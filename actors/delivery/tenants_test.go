@@ -90,6 +90,11 @@ func TestTenantsShareALimitWhereverTheirRepositoriesAre(t *testing.T) {
 			withLimits(t, 5*time.Millisecond, func(*repository.GroupConfig) {}, func(t *testing.T, d *deliveryHarness) {
 				d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelTenants })
 				d.update(func(c *repository.GroupConfig) { byOwner(c); limit(c); c.SetWeight("three", 2); c.MaxBatch = 1 })
+				for _, p := range d.taps { // a partition asks for its next loan while the last grant is still in flight
+					p.mu.Lock()
+					p.grantTime = 20 * time.Millisecond
+					p.mu.Unlock()
+				}
 				d.sendEach(400, 2, wire.PacketFields{RepoID: "flood/", Cost: 250})
 				d.sendEach(3, 100, wire.PacketFields{RepoID: "three/", Cost: 250})
 				d.sendEach(1, 300, wire.PacketFields{RepoID: "one/", Cost: 250})

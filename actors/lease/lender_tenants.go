@@ -114,7 +114,7 @@ func (l *Lender) chargeTenants(accounts []account) {
 	behind := map[contest]bool{}
 	for i := range accounts {
 		x := &accounts[i]
-		if x.next == "" {
+		if x.next == "" || !x.asks() { // a request lacks nothing while the grant that will use its share is still in flight
 			continue
 		}
 		key := contest{x.Group, x.Priority}
