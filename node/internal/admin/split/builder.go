@@ -34,6 +34,8 @@ const (
 	shortRound = 250 * time.Millisecond
 	// longRound is the time since the last view after which a round is too long to pin the parent's log.
 	longRound = 10 * time.Second
+	// flushInterval is the least time between two flushes for short rounds. Each flush leaves a small table to compact.
+	flushInterval = time.Second
 	// watchBytes limits the memory for the keys that have changed since the last round.
 	watchBytes = 64 << 20
 	// smallCopyBytes is how much Finish may copy into the disk reserve.
@@ -56,6 +58,7 @@ type Builder struct {
 	halves    *repository.Halves // nil: nothing is prepared
 	view      *cluster.StateView // the state that the children have reached
 	viewedAt  time.Time
+	flushedAt time.Time
 	lastErase uint64 // in view
 	watch     *storage.Watch
 	carried   *storage.ChangeLog // the writes around the opening of view, which may be before or after it
@@ -75,7 +78,7 @@ func (b *Builder) Progress() (copied, total int64) {
 	return copied, max(copied, b.total.Load())
 }
 
-// Advance runs one round as background work. caughtUp means that the round was short and the state is flushed, so Finish would be
+// Advance runs one round as background work. caughtUp means that the round was short and the state was just flushed, so Finish would be
 // quick now. After an error, or a snapshot or an erase in the parent, the children are deleted and the next round starts over.
 // Neither child may have a replica on this node.
 func (b *Builder) Advance(ctx context.Context) (caughtUp bool, err error) {
@@ -94,7 +97,9 @@ func (b *Builder) Advance(ctx context.Context) (caughtUp bool, err error) {
 	if first || time.Since(begin) > shortRound {
 		return false, nil
 	}
-	err = b.cfg.State.Flush()
+	if time.Since(b.flushedAt) >= flushInterval {
+		err, b.flushedAt = b.cfg.State.Flush(), time.Now()
+	}
 	return err == nil, err
 }
 
@@ -118,8 +123,9 @@ func (b *Builder) Finish(ctx context.Context, confs [2][]byte) error {
 	}
 	defer b.stop()
 	if err = b.runRound(r); errors.Is(err, errOutdated) {
-		b.stop()
-		err = b.runRound(r)
+		if err = b.Discard(); err == nil {
+			err = b.runRound(r)
+		}
 	}
 	if err == nil {
 		err = r.complete(index, confs)
@@ -152,7 +158,7 @@ func Wipe(state *storage.State, id partition.ID) error {
 	lower, upper := repository.KeyRange(id)
 	found := false
 	err := state.Scan(lower, upper, func(_, _ []byte) bool { found = true; return false })
-	if err == nil && !found {
+	if err == nil && !found { // after an error the range is replaced too, because it may be damaged
 		return state.DropStage(meta.RaftGroupOf(id))
 	}
 	stage, err := state.NewStage(meta.RaftGroupOf(id))
