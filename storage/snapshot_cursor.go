@@ -10,8 +10,8 @@ import (
 // must be closed before the snapshot.
 type SnapshotCursor struct {
 	snapshot *StateSnapshot
-	idle     [256]*pebbleIter
-	limit    []byte // Get's buffer
+	idle     [256]KVIter // of type *pebbleIter, which would make every importer compile Pebble's generic types
+	limit    []byte      // Get's buffer
 }
 
 // NewCursor returns a reader for many small reads.
@@ -33,7 +33,7 @@ func (c *SnapshotCursor) Scan(lower, upper []byte, visit func(key, value []byte)
 		return c.snapshot.Scan(lower, upper, visit)
 	}
 	idle := &c.idle[lower[2]]
-	it := *idle
+	it, _ := (*idle).(*pebbleIter)
 	if *idle = nil; it != nil {
 		it.errorKey = lower
 		it.SetBounds(lower, upper)
