@@ -22,7 +22,7 @@ func TestLinkEndsWhenItsNodeMovesOrLeaves(t *testing.T) {
 	} {
 		withStubs(t, func(t *testing.T, c *stubCluster) {
 			old, out := c.r.links["b"], c.offer(1)
-			c.change(func() { c.leaders, c.others = [3]string{"a", x.leader, "a"}, x.others })
+			c.change(func() { c.leaders, c.others = []string{"a", x.leader, "a"}, x.others })
 			testkit.Equal(t, name, testkit.Values(fired(old.stopped), out.one(t).Refusal), testkit.Values(true, refusedUnknown))
 			addr := ""
 			if l := c.r.links["b"]; l != nil {

@@ -78,7 +78,7 @@ func TestUnreachableLeaderIsRefusedAtOnce(t *testing.T) {
 func TestNodeAtAnotherNodesAddressServesNothing(t *testing.T) {
 	withStubs(t, func(t *testing.T, c *stubCluster) {
 		c.change(func() {
-			c.leaders, c.others = [3]string{"a", "b", "b"}, []Node{{ID: "b", PeerAddr: "c:1", GRPCAddr: "b:2"}}
+			c.leaders, c.others = []string{"a", "b", "b"}, []Node{{ID: "b", PeerAddr: "c:1", GRPCAddr: "b:2"}}
 		})
 		for name, call := range callsAbout(c, c.repos[1]) {
 			errorFrom(call).expect(t, name, refusedNoAnswer)

@@ -38,7 +38,7 @@ func TestSettledSpillIsFreedInTheBackground(t *testing.T) {
 	testkit.NoError(t, b.Commit())
 
 	paced := 0
-	r := newSpillReclaimer(state, f.relay.Partitions(), func() int64 { return -1 }, noLog())
+	r := newSpillReclaimer(state, f.relay.Partitions, func() int64 { return -1 }, noLog())
 	r.pace = func(bytes int) bool { paced += bytes; return true }
 	n := &node{}
 	n.reclaimer.Store(r)
