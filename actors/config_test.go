@@ -53,6 +53,7 @@ func TestSettingsRefuseZero(t *testing.T) {
 		"HashSeed": nil,
 		"Beat":     beat, "SoleLeaderBeat": beat, "NoFollowerBeat": beat, "FarBeat": beat,
 		"Partitions":  {0: false, 65_536: true, 65_537: false},
+		"Splits":      {-1: false, 0: true, 1018: true, 1019: false},
 		"RestartMax":  {0: false, int64(cfg.RestartMin): true},
 		"IntakeBytes": {0: false, need: true, need - 1: false},
 	})

@@ -173,7 +173,8 @@ func TestSeriesWithoutAGroupLastUntilThereIsOne(t *testing.T) {
 // Outside the default namespace, neither Depths nor Config.Groups lists a group without packets.
 func TestDeadLettersOfAGroupWithoutPacketsStayCounted(t *testing.T) {
 	exists := true
-	r := &Relay{cfg: Config{HasGroup: func(string) bool { return exists }}}
+	r := &Relay{cfg: Config{Partitions: 1, HasGroup: func(string) bool { return exists }}}
+	r.partitions.Create = r.createPartition
 	counters, reg := metric.NewCounterVec(nil, "dead", "Dead letters.", "reason"), prometheus.NewRegistry()
 	reg.MustRegister(deadLetterCollector{counters, r})
 	counters.With("g", "attempts").Add(3)

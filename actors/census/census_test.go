@@ -18,8 +18,8 @@ import (
 	"github.com/waystation/waystation/storage/memstore"
 )
 
-// partition is a real state whose snapshots take as long as the test says.
-type partition struct {
+// testPartition is a real state whose snapshots take as long as the test says.
+type testPartition struct {
 	*applied.State
 	t      *testing.T
 	index  uint64
@@ -28,10 +28,10 @@ type partition struct {
 	recent map[string]uint64
 }
 
-func newPartition(t *testing.T) *partition {
+func newPartition(t *testing.T) *testPartition {
 	state, err := applied.Open(0, storage.NewState(memstore.New(), nil), applied.Config{Leading: func() bool { return true }})
 	testkit.Equal(t, "error", err, nil)
-	p := &partition{State: state, t: t}
+	p := &testPartition{State: state, t: t}
 	p.apply(1, func(e *repository.EntryBuilder) {
 		g := repository.DefaultGroupConfig("g")
 		g.ID = 1
@@ -40,16 +40,16 @@ func newPartition(t *testing.T) *partition {
 	return p
 }
 
-func (p *partition) Leading() (uint64, bool)          { return 1, true }
-func (p *partition) RecentPackets() map[string]uint64 { return p.recent }
+func (p *testPartition) Leading() (uint64, bool)          { return 1, true }
+func (p *testPartition) RecentPackets() map[string]uint64 { return p.recent }
 
-func (p *partition) ViewSnapshot(f func(*repository.View) error) error {
+func (p *testPartition) ViewSnapshot(f func(*repository.View) error) error {
 	p.scans++
 	time.Sleep(p.slow) // on the bubble's clock
 	return p.State.ViewSnapshot(f)
 }
 
-func (p *partition) apply(atMs int64, add func(*repository.EntryBuilder)) {
+func (p *testPartition) apply(atMs int64, add func(*repository.EntryBuilder)) {
 	var b repository.EntryBuilder
 	b.Reset(nil)
 	add(&b)
@@ -60,7 +60,7 @@ func (p *partition) apply(atMs int64, add func(*repository.EntryBuilder)) {
 	testkit.Equal(p.t, "error", err, nil)
 }
 
-func (p *partition) publish(atMs int64, repo string, n int) {
+func (p *testPartition) publish(atMs int64, repo string, n int) {
 	p.apply(atMs, func(e *repository.EntryBuilder) {
 		e.BeginPublish()
 		e.BeginRepo([]byte(repo))
@@ -73,7 +73,7 @@ func (p *partition) publish(atMs int64, repo string, n int) {
 }
 
 // complete settles the first n packets of a repository.
-func (p *partition) complete(repo string, n uint32) {
+func (p *testPartition) complete(repo string, n uint32) {
 	p.apply(0, func(e *repository.EntryBuilder) {
 		e.AddGrant(&repository.Grant{Group: 1, Repo: []byte(repo), MaxPackets: n, MaxBytes: 1 << 20})
 	})
@@ -85,7 +85,7 @@ func (p *partition) complete(repo string, n uint32) {
 func TestASlowSurveyIsAwaitedBrieflyAndThenRests(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		p := newPartition(t)
-		c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 5000 })
+		c := New(actorstest.Partitions[*testPartition]{p}, func() int64 { return 5000 })
 		defer c.Stop()
 		oldest := func(wait time.Duration) int64 {
 			ctx, cancel := context.WithTimeout(t.Context(), wait)
@@ -120,7 +120,7 @@ func TestASlowSurveyIsAwaitedBrieflyAndThenRests(t *testing.T) {
 // Pages of any size, in each order, are the sorted list of all repositories.
 func TestPagesOfARanking(t *testing.T) {
 	p, random := newPartition(t), rand.New(rand.NewPCG(1, 2))
-	c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 0 })
+	c := New(actorstest.Partitions[*testPartition]{p}, func() int64 { return 0 })
 	defer c.Stop()
 	p.recent = map[string]uint64{}
 	var all []Row
@@ -196,7 +196,7 @@ func TestRateOfAGroupOmitsOtherRepositories(t *testing.T) {
 		e.AddSetGroup(&g)
 	})
 	p.recent = map[string]uint64{"acme/api": 1, "other": 9}
-	c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 0 })
+	c := New(actorstest.Partitions[*testPartition]{p}, func() int64 { return 0 })
 	defer c.Stop()
 	rows, _, err := c.Repos(t.Context(), &peerv1.RankReposRequest{Order: uint32(ByRate), Group: 2, Limit: 5})
 	testkit.Equal(t, "rows", []any{rows, err}, []any{[]Row{{Repo: "acme/api", LastMinute: 1}}, nil})

@@ -19,7 +19,7 @@ func (follower) Leading() (uint64, bool) { return 0, false }
 func TestASearchEndsItsStepsOnlyAtNamesThatTheKeyReaches(t *testing.T) {
 	partitions := actorstest.Partitions[Partition]{newPartition(t), newPartition(t)}
 	for i := range 1500 {
-		partitions[i%5%2].(*partition).publish(1, fmt.Sprintf("%02d/%02d", i/100, i%100), 1)
+		partitions[i%5%2].(*testPartition).publish(1, fmt.Sprintf("%02d/%02d", i/100, i%100), 1)
 	}
 	for len(partitions) < 1024 { // add partitions, so that each partition reads only a few names per search step
 		partitions = append(partitions, follower{})

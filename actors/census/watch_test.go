@@ -30,7 +30,7 @@ func TestManyGroupsShareTheLimitOfFailingLanes(t *testing.T) {
 			e.AddSettle(&repository.Settle{Group: 1, Repo: []byte(repo), Token: repository.Token(p.index), Kind: repository.SettleRetry, Failed: 1})
 		})
 	}
-	c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 60_000 })
+	c := New(actorstest.Partitions[*testPartition]{p}, func() int64 { return 60_000 })
 	defer c.Stop()
 	g := c.Watch(t.Context())[0].Groups[0]
 	testkit.Equal(t, fmt.Sprint(len(g.Lanes), " lanes: few, and capped"), []bool{len(g.Lanes) >= 4 && len(g.Lanes) < 10, g.Capped}, []bool{true, true})
@@ -47,7 +47,7 @@ func TestWatchForgetsTheFailureOfAnErasedPacket(t *testing.T) {
 	p.apply(1000, func(e *repository.EntryBuilder) {
 		e.AddSettle(&repository.Settle{Group: 1, Repo: repo, Token: repository.Token(p.index), Kind: repository.SettleRetry, Failed: 1, Error: []byte("secret")})
 	})
-	c := New(actorstest.Partitions[*partition]{p}, func() int64 { return 60_000 })
+	c := New(actorstest.Partitions[*testPartition]{p}, func() int64 { return 60_000 })
 	defer c.Stop()
 	testkit.Equal(t, "before", c.Watch(t.Context())[0].Groups[0].Lanes[0].Next.Failure.Error, "secret")
 	p.apply(1000, func(e *repository.EntryBuilder) { e.AddErase(&repository.Withdraw{Repo: repo, Seq: 1}) })

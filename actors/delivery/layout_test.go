@@ -93,10 +93,15 @@ func TestSessionKeepsItsLeasesAcrossSplits(t *testing.T) {
 		}
 		w.allDone(held)
 		d.fill(40, 1)
-		for _, x := range w.take(40) { // the whole credit is free again
+		held = w.take(40) // the whole credit is free again
+		for _, x := range held {
 			testkit.Equal(t, "sequence, attempt", []any{x.Seq, x.Attempt}, []any{repository.Seq(2), uint32(1)})
 		}
-		testkit.Equal(t, "the retired partition's state is dropped", d.service.leaders.Load(0) == nil, true)
+		w.allDone(held)
+		w.Close()
+		actorstest.Pass(time.Second)
+		idle, _ := d.service.UnusedFor(1)
+		testkit.Equal(t, "no lease of a retired partition keeps the session", idle > 0, true)
 	})
 }
 
@@ -168,8 +173,9 @@ func TestHoldOutlastsASplit(t *testing.T) {
 		actorstest.Pass(time.Second)
 		d.split()
 		actorstest.Pass(time.Second)
-		d.split()
 		d.fill(40, 1)
+		w.nothing()
+		d.split()
 		actorstest.Pass(55 * time.Second)
 		w.nothing()
 		testkit.Equal(t, "packets after the hold", len(w.workFor(30*time.Second)), 41)

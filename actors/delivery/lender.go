@@ -169,6 +169,8 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 	err = l.pl.partition.View(func(m *repository.View) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
+		layout := l.pl.service.layout()
+		l.forgetRetired(layout)
 		stored, err := l.homes(m)
 		if err != nil {
 			return err
@@ -188,7 +190,7 @@ func (l *lender) plan() (lends []repository.Lend, wait time.Duration, err error)
 		lends, replies = l.queue.Plan(homes...)
 		l.reply(replies, now)
 		if len(l.retiredLoans) > 0 {
-			lends, wait = append(lends, l.clearRetiredLoans(stored, l.pl.service.layout())...), min(wait, auditHeirsEvery)
+			lends, wait = append(lends, l.clearRetiredLoans(stored, layout)...), min(wait, auditHeirsEvery)
 		}
 		return nil
 	})
@@ -245,13 +247,13 @@ func (l *lender) isSilent(key callerKey) bool {
 	return c == nil || c.last && c.answer == nil
 }
 
-// rest forgets the partitions that have stopped calling or are retired. If none is left, it returns true, and the goroutine must end.
+// rest forgets the partitions that have stopped calling. If none is left, it returns true, and the goroutine must end.
 func (l *lender) rest() bool {
-	now, layout := l.pl.service.mono(), l.pl.service.layout()
+	now := l.pl.service.mono()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, c := range l.callers {
-		if now-c.at >= callerExpiry || layout.IsRetired(key.partition) {
+		if now-c.at >= callerExpiry {
 			delete(l.callers, key)
 			l.queue.Remove(key.group, key.partition)
 		}

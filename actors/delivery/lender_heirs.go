@@ -15,6 +15,17 @@ import (
 // auditHeirsEvery replaces auditEvery while the loan of a retired partition blocks a part of the limits.
 const auditHeirsEvery = 200 * time.Millisecond
 
+// forgetRetired drops the requests of retired partitions. Such a request would report its use again as soon as the loan
+// is cleared. The caller holds l.mu.
+func (l *lender) forgetRetired(layout partition.Layout) {
+	for key := range l.callers {
+		if layout.IsRetired(key.partition) {
+			delete(l.callers, key)
+			l.queue.Remove(key.group, key.partition)
+		}
+	}
+}
+
 // findRetiredLoans adds the retired partitions for which the home still counts something to l.retiredLoans. It returns
 // their heirs that must be asked for a report. The caller holds l.mu.
 func (l *lender) findRetiredLoans(h *repository.Home, layout partition.Layout) (silent []callerKey) {
