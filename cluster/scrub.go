@@ -36,6 +36,7 @@ type scrubber struct {
 
 	mu      sync.Mutex
 	removed map[storage.RaftGroupID]StateMachine // requested scrubs of removed replicas
+	holds   []*scrubHold
 }
 
 // Eraser is implemented by a StateMachine whose entries can erase content.
@@ -133,7 +134,7 @@ func (s *scrubber) runPass(ctx context.Context) error {
 // runningTargets lists the running replicas whose last erase is not scrubbed.
 func (s *scrubber) runningTargets() (targets []*scrubTarget) {
 	for _, g := range s.engine.allGroups() {
-		if index, ok := g.unscrubbedErase(); ok && g.failure.Load() == nil {
+		if index, ok := g.unscrubbedErase(); ok && g.failure.Load() == nil && !s.isHeld(g.id, index) {
 			g.cache.Shrink() // the cache may hold the erased content
 			targets = append(targets, &scrubTarget{id: g.id, sm: g.sm, group: g, done: scrubRecord{g.replica, index}})
 		}
@@ -148,6 +149,9 @@ func (s *scrubber) removedTargets() (targets []*scrubTarget, err error) {
 	requested := maps.Clone(s.removed)
 	s.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(requested)) {
+		if s.isHeld(id, allErases) {
+			continue
+		}
 		t, err := s.prepareRemoved(id, requested[id])
 		if err != nil {
 			return nil, err

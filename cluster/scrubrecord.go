@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/waystation/waystation/storage"
 )
@@ -84,10 +85,50 @@ func (e *Engine) ConfirmScrub(g storage.RaftGroupID, index uint64, sm StateMachi
 		return &ScrubPendingError{"its replica has not applied the erase yet"}
 	}
 	s.wake()
+	if s.isHeld(g, index) {
+		return &ScrubPendingError{"deleting the copies that it has prepared for a split"}
+	}
 	if activity := s.activity.Load(); activity != nil {
 		return &ScrubPendingError{*activity}
 	}
 	return &ScrubPendingError{"starting"}
+}
+
+// ConfirmRemoval is ConfirmScrub for all content of a group whose replica this node has removed, or has never had.
+func (e *Engine) ConfirmRemoval(g storage.RaftGroupID, sm StateMachine) error {
+	if e.group(g) != nil {
+		return &ScrubPendingError{"its replica is not deleted yet"}
+	}
+	return e.ConfirmScrub(g, allErases, sm)
+}
+
+// scrubHold stands for a copy of a group's records that has the erases up to lastErase.
+type scrubHold struct {
+	group     storage.RaftGroupID
+	lastErase uint64
+}
+
+// HoldScrubs announces a copy of a group's records under other keys of the state. No scrub of an erase after the entry lastErase begins
+// until release is called. Call HoldScrubs before opening the view to copy, and release once the copy is deleted by State.Install or has
+// all erases. The scrub then removes what remains of the deleted copy in shared tables.
+func (e *Engine) HoldScrubs(g storage.RaftGroupID, lastErase uint64) (release func()) {
+	s, hold := e.scrubber, &scrubHold{g, lastErase}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.holds = append(s.holds, hold)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.holds = slices.DeleteFunc(s.holds, func(h *scrubHold) bool { return h == hold })
+		s.wake()
+	}
+}
+
+// isHeld reports whether a copy of a group's records may lack the erase in the entry index.
+func (s *scrubber) isHeld(g storage.RaftGroupID, index uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.holds, func(h *scrubHold) bool { return h.group == g && h.lastErase < index })
 }
 
 // PendingScrubs returns the number of this node's replicas whose erased content is known to be still

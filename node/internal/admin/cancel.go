@@ -60,20 +60,20 @@ func (w withdrawal) feature() (level uint32, what string) {
 }
 
 // withdraw cancels or erases a packet at its partition's leader. repo is any spelling of a plain name.
-func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName, w withdrawal) (*peerv1.CancelResponse, repository.PartitionID, error) {
+func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName, w withdrawal) (_ *peerv1.CancelResponse, resolvedRepo string, _ error) {
 	if err := checkWithdrawal(repo, name); err != nil {
-		return nil, 0, err
+		return nil, "", err
 	}
 	repo, err := a.spellings.Resolve(ctx, repo)
 	if err != nil {
-		return nil, 0, err
+		return nil, "", err
 	}
 	level, what := w.feature()
 	if w.chain { // all nodes must know the field, but the cluster's level need not rise
 		level, what = meta.FeatureTenants, "cancelling a chain"
 	}
 	if err := checkSupport(a.Meta.View(), level, what); err != nil { // a leader with an older version lacks the call, or ignores the group
-		return nil, 0, err
+		return nil, "", err
 	}
 	q := &peerv1.CancelRequest{
 		Repo: []byte(namespace.FromContext(ctx).ID.Qualify(repo)), Sequence: uint64(name.Seq), PacketId: name.ID, OrSequence: name.OrSequence,
@@ -84,7 +84,7 @@ func (a *Admin) withdraw(ctx context.Context, repo string, name query.PacketName
 	if local {
 		resp, err = a.withdrawLocally(ctx, q)
 	}
-	return resp, p, err
+	return resp, repo, err
 }
 
 func checkWithdrawal(repo string, name query.PacketName) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/waystation/waystation/actors/query"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -20,10 +21,12 @@ import (
 // maxEraseWaitMs limits how long one call waits for the confirmations.
 const maxEraseWaitMs = 60_000
 
+// collectTimeout is how long the nodes are asked about one partition, before the repository's partition is looked up again.
+const collectTimeout = time.Second
+
 type erasedIn struct {
 	*peerv1.CancelResponse
-	repo      string
-	partition uint16
+	repo, resolvedRepo string
 }
 
 // ErasePacket erases a packet in its partition, and then asks all nodes whether their files are free
@@ -39,7 +42,7 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	}
 	var resp *waystationv1.ErasePacketResponse
 	for _, x := range list {
-		resp = confirmedByBoth(a.erasure.Collect(ctx, x.partition, x.GetIndex(), max(time.Until(deadline), 0)), resp)
+		resp = confirmedByBoth(a.awaitScrubs(ctx, x, deadline), resp)
 	}
 	for _, x := range list {
 		if resp.MoreMayExist = resp.GetMoreMayExist() || x.GetMoreMayExist(); x.repo == q.GetRepoId() {
@@ -51,15 +54,26 @@ func (a *Admin) ErasePacket(ctx context.Context, q *waystationv1.ErasePacketRequ
 	return resp, ctx.Err()
 }
 
+// awaitScrubs collects the nodes' confirmations. It follows the repository through splits: a child inherits its parent's last erase.
+func (a *Admin) awaitScrubs(ctx context.Context, x erasedIn, deadline time.Time) *waystationv1.ErasePacketResponse {
+	for {
+		left := max(time.Until(deadline), 0)
+		resp := a.erasure.Collect(ctx, uint16(a.router.PartitionOf(ctx, x.resolvedRepo)), x.GetIndex(), min(left, collectTimeout))
+		if resp.GetErased() || left <= collectTimeout || !cadence.Sleep(ctx, askInterval) {
+			return resp
+		}
+	}
+}
+
 // eraseEverywhere erases every packet that the request names. One id can name two packets: an ordered packet in the repository, and an
 // unordered packet, which is stored under a derived repository name. The cluster may have forgotten the id of either.
 func (a *Admin) eraseEverywhere(ctx context.Context, q *waystationv1.ErasePacketRequest) (list []erasedIn, err error) {
 	var named query.PacketName
 	w, id := withdrawal{erase: true, forgotten: q.GetForgotten()}, query.PacketName{ID: q.GetPacketId()}
 	erase := func(repo string, name query.PacketName) (erasedIn, error) {
-		x, p, err := a.withdraw(ctx, repo, name, w)
+		x, resolved, err := a.withdraw(ctx, repo, name, w)
 		named = name
-		return erasedIn{x, repo, uint16(p)}, err
+		return erasedIn{x, repo, resolved}, err
 	}
 	var first erasedIn
 	mayForget, maxID := a.Meta.View().Cluster.FeatureLevel >= meta.FeatureCombined, wire.DefaultLimits().PacketID
@@ -115,15 +129,30 @@ func adviseForgotten(err error) error {
 
 func (a *Admin) newConfirmer() *confirmer {
 	return &confirmer{
-		Self:  a.Self,
-		Nodes: func() []meta.Node { return a.Meta.View().Nodes },
-		Peer:  a.Member.Client,
-		Scrubbed: func(p uint16, index uint64) error {
-			if partition.ID(p) >= a.Relay.Layout().End() {
-				return errors.New("it does not know yet that the partition was split")
-			}
-			return a.Engine.ConfirmScrub(meta.RaftGroupOf(p), index, a.Relay.Partition(partition.ID(p)))
-		},
+		Self:       a.Self,
+		Nodes:      func() []meta.Node { return a.Meta.View().Nodes },
+		Peer:       a.Member.Client,
+		Scrubbed:   a.confirmScrubbed,
 		Unsearched: a.Unsearched,
 	}
+}
+
+// confirmScrubbed confirms an erase only for a live partition, and only once nothing is left of the partitions from which it was split.
+// A retired partition confirms nothing, because the erase may have reached its child.
+func (a *Admin) confirmScrubbed(p uint16, index uint64) error {
+	l, id := a.Relay.Layout(), partition.ID(p)
+	if !l.IsLive(id) {
+		return errors.New("the partition has just been split, and not all nodes know that yet")
+	}
+	err := a.Engine.ConfirmScrub(meta.RaftGroupOf(id), index, a.Relay.Partition(id))
+	for ancestor, ok := l.Parent(id); ok; ancestor, ok = l.Parent(ancestor) {
+		g := meta.RaftGroupOf(ancestor)
+		if _, placed := a.Meta.View().Placement(g); placed { // this node may still get a replica of it
+			return errors.New("the partition's split is not finished yet")
+		}
+		if pending := a.Engine.ConfirmRemoval(g, a.Relay.Partition(ancestor)); err == nil && pending != nil {
+			err = fmt.Errorf("the partition from before a split: %w", pending)
+		}
+	}
+	return err
 }

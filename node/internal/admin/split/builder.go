@@ -59,10 +59,11 @@ type Builder struct {
 	view      *cluster.StateView // the state that the children have reached
 	viewedAt  time.Time
 	flushedAt time.Time
-	lastErase uint64 // in view
+	lastErase uint64 // just before the first view
 	watch     *storage.Watch
 	carried   *storage.ChangeLog // the writes around the opening of view, which may be before or after it
 	written   [2]bool            // the child's key range may have records from this Builder, and is not finished
+	release   func()             // ends the hold on the parent's scrubs; nil while no child may lack an erase
 
 	copied, total atomic.Int64
 }
@@ -114,8 +115,7 @@ func (b *Builder) Finish(ctx context.Context, confs [2][]byte) error {
 		b.written[half] = b.written[half] && !skip
 	}
 	if r.skip == [2]bool{true, true} {
-		b.stop()
-		return nil
+		return b.Discard()
 	}
 	index, err := b.split.SealIndex(applied.Reader(b.cfg.State))
 	if err != nil || index == 0 {
@@ -134,12 +134,13 @@ func (b *Builder) Finish(ctx context.Context, confs [2][]byte) error {
 		return fmt.Errorf("finish the split of partition %d: %w", b.cfg.Parent, err)
 	}
 	b.written = [2]bool{}
+	b.releaseScrubs()
 	return nil
 }
 
 // Discard deletes the prepared children, and frees all resources. It leaves finished children alone. The Builder can be used again.
 func (b *Builder) Discard() error {
-	defer b.stop() // last, because a scrub waits for the view: it must not end while the children have the erased bytes
+	defer b.stop()
 	b.copied.Store(0)
 	for half, child := range b.cfg.Layout.Children(b.cfg.Parent) {
 		if b.written[half] && !b.runs(half) {
@@ -149,7 +150,23 @@ func (b *Builder) Discard() error {
 		}
 		b.written[half] = false
 	}
+	b.releaseScrubs()
 	return nil
+}
+
+// holdScrubs keeps later erases in the parent from being confirmed while the children have the erased bytes.
+func (b *Builder) holdScrubs() (err error) {
+	if b.lastErase, err = b.split.LastErase(applied.Reader(b.cfg.State)); err == nil && b.release == nil {
+		b.release = b.cfg.Engine.HoldScrubs(meta.RaftGroupOf(b.cfg.Parent), b.lastErase)
+	}
+	return err
+}
+
+func (b *Builder) releaseScrubs() {
+	if b.release != nil {
+		b.release()
+		b.release = nil
+	}
 }
 
 // Wipe durably deletes all records of a partition, such as those that a Builder has left in a crash. The partition must have no

@@ -82,6 +82,9 @@ func (r *round) pause(bytes int) error {
 
 // copyAll replaces the children with the halves of a new view.
 func (r *round) copyAll() (err error) {
+	if err := r.holdScrubs(); err != nil {
+		return err
+	}
 	lower, _ := repository.KeyRange(r.cfg.Parent)
 	r.watch = r.cfg.State.Watch(lower, watchBytes, repository.IsLocalKey)
 	if r.view, err = r.openView(true); err != nil {
@@ -91,9 +94,6 @@ func (r *round) copyAll() (err error) {
 	r.carried, r.viewedAt = r.watch.Cut(), time.Now()
 	parent, done := r.source(r.view)
 	defer done()
-	if r.lastErase, err = r.split.LastErase(parent.State); err != nil {
-		return err
-	}
 	r.copied.Store(0)
 	r.total.Store(r.estimateBytes())
 	if err := r.checkRest(); err != nil {
