@@ -30,6 +30,8 @@ type RebootstrapOptions struct {
 	// Namespaces are the namespaces that the partitions know, without their names. Those that are
 	// newer than the records are added under the name recovered-NUMBER.
 	Namespaces []Namespace
+	// Splits raises the number of splits, if the partitions' records are further divided than meta's say.
+	Splits uint16
 	// Why is written to the operations log, unless it is empty.
 	Why string
 }
@@ -78,6 +80,9 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	b.addNamespaces(nextID)
 	c.Generation++
 	c.FeatureLevel = max(c.FeatureLevel, FeatureNumbers)
+	if how.Splits > c.Splits {
+		c.Splits, c.FeatureLevel = how.Splits, max(c.FeatureLevel, FeatureSplits)
+	}
 	b.addMissingGroups()
 	b.put(producerRecord(unknownProducers, b.unknownProducerEpoch+epochGap))
 	b.addReplicas()

@@ -14,4 +14,7 @@
 // from the data folders of the surviving nodes: for each group it takes the most complete copy,
 // applies its log to the end, and continues far above any index that was ever used. A recovered
 // cluster keeps its id; all nodes but one are removed.
+//
+// The files of a backup, and the copies in the survivors' folders, may be from before and after a split. Both Restore and Recover
+// therefore end by dividing each partition that the newest layout has retired (divide.go).
 package backup

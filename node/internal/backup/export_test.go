@@ -28,14 +28,10 @@ func WithRecovery(dir string, empty []uint, logger *slog.Logger, use func(Builde
 	return errors.Join(err, all.close())
 }
 
-// RestoreOf returns the Builder that restores meta and the first partition of a backup.
+// RestoreOf returns the Builder that restores a backup.
 func RestoreOf(dir string, m *Manifest, n meta.Node) Builder {
 	return func(log *raftlog.Log, state *storage.State) error {
-		t := &restoreTarget{dataStores: &dataStores{log, state}, from: inDir(dir)}
-		made, err := t.restoreMeta(context.Background(), m.Files[0], n)
-		if err != nil {
-			return err
-		}
-		return t.restorePartition(context.Background(), m.Files[1], made.Replicas[1], newOverdueCounter(0))
+		_, err := (&restoreTarget{dataStores: &dataStores{log, state}, from: inDir(dir)}).build(context.Background(), m, n)
+		return err
 	}
 }

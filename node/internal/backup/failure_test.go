@@ -27,7 +27,7 @@ func headsOnly(_ context.Context, g uint32, each func(*waystationv1.ExportGroupR
 func TestWriteReportsFilesItCannotWrite(t *testing.T) {
 	for _, name := range []string{"manifest.json", "manifest.json.tmp", "group-00000.wsb"} {
 		dir := t.TempDir()
-		m, err := Write(t.Context(), dir, 1, headsOnly, func(File) { obstruct(t, filepath.Join(dir, name)) })
+		m, err := Write(t.Context(), dir, headsOnly, func(File) { obstruct(t, filepath.Join(dir, name)) })
 		if _, unread := Read(dir); m != nil || err == nil || unread == nil {
 			t.Errorf("%s: Write: %v, Read: %v", name, err, unread)
 		}
@@ -37,7 +37,7 @@ func TestWriteReportsFilesItCannotWrite(t *testing.T) {
 func TestUnreadableBackupIsNotCalledDamaged(t *testing.T) {
 	for _, name := range []string{"manifest.json", "group-00000.wsb", "group-00001.wsb"} {
 		dir, data := t.TempDir(), filepath.Join(t.TempDir(), "new")
-		testkit.NoError(t, testkit.ErrorOf(Write(t.Context(), dir, 1, headsOnly, func(File) {})))
+		testkit.NoError(t, testkit.ErrorOf(Write(t.Context(), dir, headsOnly, func(File) {})))
 		obstruct(t, filepath.Join(dir, name))
 		_, err := Restore(t.Context(), dir, RestoreOptions{DataDir: data, Node: "n", Logger: slog.New(slog.DiscardHandler)})
 		if _, ok := errors.AsType[*fs.PathError](err); !ok || errors.Is(err, ErrDamaged) || discovery.Exists(data) {

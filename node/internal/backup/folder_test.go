@@ -155,7 +155,7 @@ func (e groupExports) source(_ context.Context, g uint32, each func(*waystationv
 func (e groupExports) write(t *testing.T) (string, *backup.Manifest) {
 	t.Helper()
 	dir := t.TempDir()
-	m, err := backup.Write(t.Context(), dir, 2, e.source, func(backup.File) {})
+	m, err := backup.Write(t.Context(), dir, e.source, func(backup.File) {})
 	testkit.NoError(t, err)
 	return dir, m
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,8 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 var (
@@ -24,16 +27,49 @@ var (
 // Format is the version of a backup's layout.
 const Format = 1
 
+// splitFormat replaces Format in a backup that has a partition from a split, so that older versions do not call it damaged.
+const splitFormat = 2
+
 const manifestName = "manifest.json"
 
 // Manifest describes a backup. It is stored as manifest.json.
 type Manifest struct {
-	Format     int       `json:"format"`
-	ClusterID  string    `json:"cluster_id"`
-	Cluster    string    `json:"cluster"`
-	Partitions int       `json:"partitions"`
-	CreatedAt  time.Time `json:"created_at"`
-	Files      []File    `json:"files"`
+	Format     int    `json:"format"`
+	ClusterID  string `json:"cluster_id"`
+	Cluster    string `json:"cluster"`
+	Partitions int    `json:"partitions"`
+	// Initial is the number of partitions with which the cluster was created. It is set only in splitFormat.
+	Initial   int       `json:"initial_partitions,omitempty"`
+	CreatedAt time.Time `json:"created_at"`
+	// Files has meta and then the partitions, in the order of their ranges. Each hash is in exactly one file. A partition may have been
+	// split after its file was written, so the files need not be those of one partition.Layout.
+	Files []File `json:"files"`
+}
+
+// layout returns the first layout in which all of the backup's partitions have been created.
+func (m *Manifest) layout() partition.Layout {
+	l := partition.Layout{Initial: cmp.Or(m.Initial, m.Partitions)}
+	for _, f := range m.Files[1:] {
+		l = including(l, partition.ID(f.Group-1))
+	}
+	return l
+}
+
+// checkFiles returns an error unless the files are meta and partitions that cover each hash once.
+func (m *Manifest) checkFiles() error {
+	walk := rangeWalk{layout: partition.Layout{Initial: cmp.Or(m.Initial, m.Partitions)}}
+	if m.Partitions < 1 || len(m.Files) != m.Partitions+1 || walk.layout.Initial < 1 || walk.layout.Initial > partition.MaxCount {
+		return fmt.Errorf("names %d files for %d partitions", len(m.Files), m.Partitions)
+	}
+	for i, f := range m.Files {
+		if f.Name != fileName(f.Group) || i == 0 && f.Group != 0 || i > 0 && !walk.advance(f.Group) {
+			return fmt.Errorf("names %q for group %d", f.Name, i)
+		}
+	}
+	if !walk.ended {
+		return fmt.Errorf("names no file for group %d", walk.group())
+	}
+	return nil
 }
 
 // File describes the backup file of one raft group.
@@ -88,16 +124,11 @@ func (l location) readManifest(ctx context.Context) (*Manifest, error) {
 	if err := json.Unmarshal(data, &m); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w: use another backup", ErrDamaged, l.path(manifestName), err)
 	}
-	if m.Format != Format {
-		return nil, fmt.Errorf("%w: %s says %d, this program reads %d: restore with the version that wrote it", ErrFormat, dir, m.Format, Format)
+	if m.Format != Format && m.Format != splitFormat {
+		return nil, fmt.Errorf("%w: %s says %d, this program reads up to %d: restore with the version that wrote it", ErrFormat, dir, m.Format, splitFormat)
 	}
-	if m.Partitions < 1 || len(m.Files) != m.Partitions+1 {
-		return nil, fmt.Errorf("%w: %s names %d files for %d partitions: use another backup", ErrDamaged, l.path(manifestName), len(m.Files), m.Partitions)
-	}
-	for i, f := range m.Files {
-		if int(f.Group) != i || f.Name != fileName(f.Group) {
-			return nil, fmt.Errorf("%w: %s names %q for group %d: use another backup", ErrDamaged, l.path(manifestName), f.Name, i)
-		}
+	if err := m.checkFiles(); err != nil {
+		return nil, fmt.Errorf("%w: %s %w: use another backup", ErrDamaged, l.path(manifestName), err)
 	}
 	return &m, nil
 }

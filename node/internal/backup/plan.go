@@ -11,6 +11,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/storage"
@@ -77,11 +78,34 @@ func Survey(dirs []string, empty []uint, logger *slog.Logger) (*Plan, error) {
 
 // groupSource is the copy from which a raft group is recovered.
 type groupSource struct {
+	// live is the group to recover. copy is of that group, or of a partition from which it was split.
+	live storage.RaftGroupID
 	from *survivingFolder
 	copy cluster.StoredReplica
 	// empty is true if the partition restarts without data. copy then has only the highest index
 	// and term found in any group.
 	empty bool
+}
+
+// newPosition returns the index and term at which the group continues.
+func (x groupSource) newPosition() storage.LogPosition {
+	return storage.LogPosition{Index: x.copy.Last.Index + Jump, Term: x.copy.Term + 1}
+}
+
+// recoverySources has the source of meta, and then those of the layout's live partitions.
+type recoverySources struct {
+	layout partition.Layout
+	groups []groupSource
+}
+
+// distinct omits the sources whose copy an earlier one has.
+func (s recoverySources) distinct() (list []groupSource) {
+	for _, x := range s.groups {
+		if !slices.ContainsFunc(list, func(o groupSource) bool { return o.copy.Group == x.copy.Group }) {
+			list = append(list, x)
+		}
+	}
+	return list
 }
 
 // metaView returns meta's view after applying this copy's whole log.
@@ -101,36 +125,53 @@ func (x groupSource) metaView() (*meta.View, error) {
 	return store.View(), nil
 }
 
-func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
+func (all survivingFolders) plan(empty []uint) (_ *Plan, s recoverySources, _ error) {
 	first := all[0]
-	for _, p := range empty {
-		if p >= uint(first.membership.Partitions) {
-			return nil, nil, fmt.Errorf("%w: partition %d: there are %d", ErrNoPartition, p, first.membership.Partitions)
-		}
-	}
-	p := &Plan{ClusterID: first.membership.Cluster.String(), Cluster: first.membership.Name, Node: first.membership.Node, Folder: first.dir}
-	var sources []groupSource
-	for g := range storage.RaftGroupID(first.membership.Partitions) + 1 {
-		if g != meta.MetaGroup && slices.Contains(empty, uint(g-1)) {
-			sources = append(sources, groupSource{from: first, empty: true})
-			continue
-		}
-		from, c, err := all.bestCopy(g)
-		if err != nil {
-			return nil, nil, err
-		}
-		sources = append(sources, groupSource{from: from, copy: c})
-	}
-	all.positionEmptyPartitions(sources)
-	view, err := sources[0].metaView()
+	s.layout.Initial = int(first.membership.Partitions)
+	ofMeta, err := all.sourceOf(s.layout, meta.MetaGroup)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", sources[0].from.dir, err)
+		return nil, s, err
 	}
+	view, err := ofMeta.metaView()
+	if err != nil {
+		return nil, s, fmt.Errorf("%s: %w", ofMeta.from.dir, err)
+	}
+	s.layout.Splits = int(view.Cluster.Splits)
+	s.layout = all.newestLayout(s.layout)
+	partitions, err := all.partitionSources(s.layout, empty)
+	if err != nil {
+		return nil, s, err
+	}
+	s.groups = append([]groupSource{ofMeta}, partitions...)
+	all.positionEmptyPartitions(s.groups)
+	p := &Plan{ClusterID: first.membership.Cluster.String(), Cluster: first.membership.Name, Node: first.membership.Node, Folder: first.dir}
 	p.GivenUp = otherMembers(view, first.id.Node)
-	for i, x := range sources {
-		p.Groups = append(p.Groups, all.planGroup(storage.RaftGroupID(i), x, view))
+	for _, x := range s.groups {
+		p.Groups = append(p.Groups, all.planGroup(s.layout, x, view))
 	}
-	return p, sources, nil
+	return p, s, nil
+}
+
+// partitionSources returns the source of each live partition. empty has the numbers of those that restart without data.
+func (all survivingFolders) partitionSources(l partition.Layout, empty []uint) (sources []groupSource, _ error) {
+	isEmpty := map[partition.ID]bool{}
+	for _, number := range empty {
+		if number >= uint(l.Numbers()) {
+			return nil, fmt.Errorf("%w: partition %d: there are %d", ErrNoPartition, number, l.Numbers())
+		}
+		isEmpty[l.At(int(number))] = true
+	}
+	for id := range l.Live() {
+		x := groupSource{live: meta.RaftGroupOf(id), from: all[0], empty: true}
+		if !isEmpty[id] {
+			var err error
+			if x, err = all.sourceOf(l, x.live); err != nil {
+				return nil, err
+			}
+		}
+		sources = append(sources, x)
+	}
+	return sources, nil
 }
 
 // positionEmptyPartitions sets the log position of each empty partition to the highest index and
@@ -138,19 +179,19 @@ func (all survivingFolders) plan(empty []uint) (*Plan, []groupSource, error) {
 // alike. So once Jump is added again, the index is above every index that the partition ever used.
 func (all survivingFolders) positionEmptyPartitions(sources []groupSource) {
 	var last storage.LogPosition
-	for g, x := range sources {
+	for _, x := range sources {
 		last.Index, last.Term = max(last.Index, x.copy.Last.Index), max(last.Term, x.copy.Term)
 		for _, s := range all {
-			_, to := s.log.Bounds(storage.RaftGroupID(g))
+			_, to := s.log.Bounds(x.live)
 			last.Index = max(last.Index, to)
-			if hard, err := s.log.HardState(storage.RaftGroupID(g)); err == nil { // on an error, the hard state itself is damaged
+			if hard, err := s.log.HardState(x.live); err == nil { // on an error, the hard state itself is damaged
 				last.Term = max(last.Term, hard.Term)
 			}
 		}
 	}
 	for g := range sources {
 		if sources[g].empty {
-			sources[g].copy = cluster.StoredReplica{Group: storage.RaftGroupID(g), Last: last, Term: last.Term}
+			sources[g].copy = cluster.StoredReplica{Group: sources[g].live, Last: last, Term: last.Term}
 		}
 	}
 }
@@ -167,13 +208,14 @@ func otherMembers(v *meta.View, self identity.NodeID) []Member {
 }
 
 // planGroup describes the recovery of one group.
-func (all survivingFolders) planGroup(g storage.RaftGroupID, x groupSource, view *meta.View) GroupPlan {
+func (all survivingFolders) planGroup(l partition.Layout, x groupSource, view *meta.View) GroupPlan {
+	g := x.copy.Group
 	o := GroupPlan{
 		Meta: g == meta.MetaGroup, From: x.from.dir, Applied: x.copy.Applied, Committed: x.copy.Commit, Last: x.copy.Last.Index, Term: x.copy.Last.Term,
 		Voters: []string{}, Absent: []string{},
 	}
 	if !o.Meta {
-		o.Partition = uint32(g) - 1
+		o.Partition = uint32(l.Number(meta.PartitionOf(x.live)))
 	}
 	if x.copy.TimeMs > 0 {
 		o.LastHeard = new(time.UnixMilli(x.copy.TimeMs).UTC())
@@ -202,6 +244,9 @@ func (all survivingFolders) planGroup(g storage.RaftGroupID, x groupSource, view
 		}
 	}
 	o.Lost = describeLoss(x.copy, here, o.Absent)
+	if g != x.live {
+		o.Lost = fmt.Sprintf("what was acknowledged after entry %d: the copy is from before a split", x.copy.Last.Index)
+	}
 	return o
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/storage"
 )
@@ -48,7 +49,7 @@ func TestPlanNamesMembersAndQuarantine(t *testing.T) {
 		t.Errorf("given up: %v", got)
 	}
 	x := cluster.StoredReplica{Quarantined: "why", Applied: 3, Commit: 4, Conf: replica.Conf{Voters: []storage.ReplicaID{7}}}
-	o := survivingFolders{}.planGroup(0, groupSource{from: &survivingFolder{}, copy: x}, v)
+	o := survivingFolders{}.planGroup(partition.Layout{Initial: 1}, groupSource{from: &survivingFolder{}, copy: x}, v)
 	if !o.Meta || o.Partition != 0 || o.Quarantined != "why" || o.Applied != 3 || o.Committed != 4 || !slices.Equal(o.Absent, []string{"replica 7"}) {
 		t.Errorf("outcome: %+v", o)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/admin/keys"
@@ -64,7 +65,9 @@ func (all survivingFolders) recover(empty []uint, retention time.Duration, logge
 		return nil, err
 	}
 	r := &recovery{dataStores: to, first: first, sources: sources, retention: retention, logger: logger}
-	err = r.build()
+	if err = r.build(); err == nil {
+		err = markSplits(filepath.Join(first.dir, recoveringDir), r.layout)
+	}
 	if err = errors.Join(err, to.close()); err != nil {
 		return nil, errors.Join(err, os.RemoveAll(filepath.Join(first.dir, recoveringDir)))
 	}
@@ -83,7 +86,8 @@ func (all survivingFolders) recover(empty []uint, retention time.Duration, logge
 type recovery struct {
 	*dataStores
 	first   *survivingFolder
-	sources []groupSource
+	sources recoverySources
+	layout  partition.Layout // after build
 	logger  *slog.Logger
 	groups  []meta.ConsumerGroup
 	removed []Member
@@ -99,30 +103,37 @@ type recovery struct {
 // build copies each group's state, applies its log to the end, and moves the group to an index that
 // was never used.
 func (r *recovery) build() error {
-	for g := range r.sources {
-		if r.sources[g].empty {
+	sources := r.sources.distinct()
+	for _, x := range sources {
+		if x.empty {
 			continue
 		}
-		if err := r.copyState(storage.RaftGroupID(g)); err != nil {
-			return fmt.Errorf("%s: take the copy of %s: %w", r.sources[g].from.dir, groupName(storage.RaftGroupID(g)), err)
+		if err := r.copyState(x); err != nil {
+			return fmt.Errorf("%s: take the copy of %s: %w", x.from.dir, groupName(r.sources.layout, x.live), err)
 		}
 	}
-	if err := r.replay(); err != nil {
+	if err := r.replay(sources[1:]); err != nil {
 		return err
 	}
-	made, err := r.rewriteMeta()
+	parts := &newPartitions{dataStores: r.dataStores, layout: r.sources.layout, hashSeed: r.first.membership.HashSeed, at: map[partition.ID]storage.LogPosition{}}
+	for _, x := range sources[1:] {
+		if err := r.reposition(x); err != nil {
+			return fmt.Errorf("move %s: %w", groupName(r.sources.layout, x.live), err)
+		}
+		parts.at[meta.PartitionOf(x.copy.Group)] = x.newPosition()
+	}
+	if err := parts.divide(); err != nil {
+		return err
+	}
+	r.layout = parts.layout
+	made, err := r.rewriteMeta(sources[0])
 	if err != nil {
 		return err
 	}
 	if r.keys, err = keys.Restored(&made); err != nil {
 		return err
 	}
-	for g := range r.sources[1:] {
-		if err := r.reposition(storage.RaftGroupID(g)+1, made.Replicas[g+1]); err != nil {
-			return fmt.Errorf("move %s: %w", groupName(storage.RaftGroupID(g)+1), err)
-		}
-	}
-	if err := r.putMeta(made, r.newPosition(meta.MetaGroup)); err != nil {
+	if err := parts.createReplicas(&made, sources[0].newPosition()); err != nil {
 		return err
 	}
 	b := r.first.membership
@@ -130,28 +141,18 @@ func (r *recovery) build() error {
 	return errors.Join(identity.Save(r.log, r.first.id), member.SaveMembership(r.log, b), r.state.Flush())
 }
 
-// newPosition returns the index and term at which a group continues.
-func (r *recovery) newPosition(g storage.RaftGroupID) storage.LogPosition {
-	c := r.sources[g].copy
-	return storage.LogPosition{Index: c.Last.Index + Jump, Term: c.Term + 1}
-}
-
 // copyState copies a group's records into the new state, unchanged.
-func (r *recovery) copyState(g storage.RaftGroupID) error {
-	from := r.sources[g].from.state
-	return r.stageRecords(g, from, func(_, v []byte) ([]byte, bool) { return v, true }, func(stage *storage.Stage, lower, upper []byte) error {
-		if err := stage.Seal(); err != nil {
-			return err
-		}
-		return r.state.Install(g, lower, upper)
+func (r *recovery) copyState(x groupSource) error {
+	return r.stageRecords(x.copy.Group, x.from.state, func(_, v []byte) ([]byte, bool) { return v, true }, func(stage *storage.Stage) error {
+		return r.installRecords(x.copy.Group, stage)
 	})
 }
 
-// reposition installs a partition as the new replica id at its new position.
-func (r *recovery) reposition(g storage.RaftGroupID, id storage.ReplicaID) error {
-	at := r.newPosition(g)
-	if r.sources[g].empty {
-		return r.createEmpty(g, id, at)
+// reposition moves a partition's records to its new position.
+func (r *recovery) reposition(x groupSource) error {
+	g, at := x.copy.Group, x.newPosition()
+	if x.empty {
+		return r.createEmpty(g, at)
 	}
 	old, failed := newOverdueCounter(r.retention), error(nil)
 	change := func(k, v []byte) ([]byte, bool) {
@@ -160,17 +161,17 @@ func (r *recovery) reposition(g storage.RaftGroupID, id storage.ReplicaID) error
 		}
 		return repository.RebaseRecord(k, v, at.Index)
 	}
-	return r.stageRecords(g, r.state, change, func(stage *storage.Stage, _, _ []byte) error {
+	return r.stageRecords(g, r.state, change, func(stage *storage.Stage) error {
 		if failed != nil {
 			return errors.Join(failed, stage.Discard())
 		}
 		r.overdue.add(old)
-		return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at})
+		return r.installRecords(g, stage)
 	})
 }
 
 // createEmpty installs a partition that has only its log position.
-func (r *recovery) createEmpty(g storage.RaftGroupID, id storage.ReplicaID, at storage.LogPosition) error {
+func (r *recovery) createEmpty(g storage.RaftGroupID, at storage.LogPosition) error {
 	stage, err := r.state.NewStage(g)
 	if err != nil {
 		return err
@@ -179,13 +180,13 @@ func (r *recovery) createEmpty(g storage.RaftGroupID, id storage.ReplicaID, at s
 	if err := errors.Join(stage.Add(repository.EmptyPartitionRecord(p, at.Index)), stage.Add(repository.EmptySpillRecord(p, at.Index))); err != nil {
 		return errors.Join(err, stage.Discard())
 	}
-	return r.install(stage, storage.ReplicaRecord{Group: g, Replica: id, Truncated: at})
+	return r.installRecords(g, stage)
 }
 
 // stageRecords passes each record of a group through change, stages the records that change keeps,
 // and then calls end to install them.
 func (r *recovery) stageRecords(
-	g storage.RaftGroupID, from *storage.State, change func(k, v []byte) ([]byte, bool), end func(stage *storage.Stage, lower, upper []byte) error,
+	g storage.RaftGroupID, from *storage.State, change func(k, v []byte) ([]byte, bool), end func(*storage.Stage) error,
 ) error {
 	lower, upper := keyRange(g)
 	snapshot := from.SnapshotRange(lower, upper)
@@ -206,28 +207,29 @@ func (r *recovery) stageRecords(
 	if err = errors.Join(err, snapshot.Close()); err != nil {
 		return err
 	}
-	return end(stage, lower, upper)
+	return end(stage)
 }
 
 // replay applies the partitions' logs, verifies all payloads, and collects the consumer groups.
-func (r *recovery) replay() error {
+func (r *recovery) replay(sources []groupSource) error {
 	c := actors.DefaultConfig()
-	c.Partitions, c.HashSeed = int(r.first.membership.Partitions), r.first.membership.HashSeed
+	l := r.sources.layout
+	c.Partitions, c.Splits, c.HashSeed = l.Initial, l.Splits, r.first.membership.HashSeed
 	relay, err := actors.NewRelay(c, offlineProposer{}, r.state, r.logger, prometheus.NewRegistry())
 	if err != nil {
 		return err
 	}
 	r.collected = map[[2]uint64]bool{}
-	for _, p := range relay.Partitions() {
-		x := r.sources[p.Group()]
+	for _, x := range sources {
 		if x.empty {
 			continue
 		}
+		p := relay.Partition(meta.PartitionOf(x.copy.Group))
 		if err = x.copy.Replay(x.from.log, p); err == nil {
 			err = r.checkPartition(p)
 		}
 		if err != nil {
-			err = fmt.Errorf("%s: %w: leave this folder out, if another one has %s, %s", x.from.dir, err, groupName(p.Group()), noCopyRemedy(p.Group()))
+			err = fmt.Errorf("%s: %w: leave this folder out, if another one has %s, %s", x.from.dir, err, groupName(l, x.live), noCopyRemedy(l, x.live))
 			break
 		}
 	}
@@ -276,8 +278,7 @@ func (r *recovery) isNew(id uint32, version uint64) bool {
 }
 
 // rewriteMeta computes the meta records of the same cluster with a single node.
-func (r *recovery) rewriteMeta() (meta.RebootstrapResult, error) {
-	x := r.sources[meta.MetaGroup]
+func (r *recovery) rewriteMeta(x groupSource) (meta.RebootstrapResult, error) {
 	store, err := meta.Open(r.state)
 	if err == nil {
 		err = x.copy.Replay(x.from.log, store)
@@ -306,7 +307,7 @@ func (r *recovery) rewriteMeta() (meta.RebootstrapResult, error) {
 		gone = append(gone, n.Name)
 	}
 	return meta.Rebootstrap(old, meta.RebootstrapOptions{
-		Node: node, Applied: r.newPosition(meta.MetaGroup).Index, NowMs: time.Now().UnixMilli(), Groups: r.groups, Namespaces: r.namespaces,
+		Node: node, Applied: x.newPosition().Index, Splits: uint16(r.layout.Splits), NowMs: time.Now().UnixMilli(), Groups: r.groups, Namespaces: r.namespaces,
 		Why: fmt.Sprintf("recovered on node %s, loss accepted; given up: %s", node.Name, strings.Join(gone, ", ")),
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/admin/keys"
@@ -46,7 +47,9 @@ type RestoreOptions struct {
 	// Cluster is the new cluster's name, and Retention its packet retention. Zero values keep the old ones.
 	Cluster   string
 	Retention time.Duration
-	Logger    *slog.Logger
+	// Partitions is the new cluster's number of partitions: that of the backup, or one to which it can be doubled. 0 keeps the number.
+	Partitions int
+	Logger     *slog.Logger
 }
 
 // Restore creates the data folder of a new single-node cluster from the backup in dir. The data folder must be absent or empty. Restore
@@ -69,41 +72,75 @@ func restore(ctx context.Context, from location, m *Manifest, temp string, o Res
 		return c, err
 	}
 	defer func() { err = errors.Join(err, to.close()) }()
-	log := to.log
-	id, err := identity.Start(log, rand.Reader)
+	id, err := identity.Start(to.log, rand.Reader)
 	if err != nil {
 		return c, err
 	}
-	t := &restoreTarget{dataStores: to, from: from, clusterName: o.Cluster}
-	node := meta.Node{ID: id.Node, Name: o.Node, Boot: id.Boot, Life: id.Life, Version: config.Version(), Features: meta.Supported()}
-	made, err := t.restoreMeta(ctx, m.Files[0], node)
+	t := &restoreTarget{dataStores: to, from: from, options: o}
+	c, err = t.build(ctx, m, meta.Node{ID: id.Node, Name: o.Node, Boot: id.Boot, Life: id.Life, Version: config.Version(), Features: meta.Supported()})
 	if err != nil {
 		return c, err
 	}
-	replicas := made.Replicas
-	c.Cluster = made.Cluster
-	if c.Keys, err = keys.Restored(&made); err != nil {
-		return c, err
-	}
-	for _, f := range m.Files[1:] {
-		if int(f.Group) >= len(replicas) {
-			return c, fmt.Errorf("%w: %s belongs to no partition", ErrDamaged, f.Name)
-		}
-		old := newOverdueCounter(o.Retention)
-		if err := t.restorePartition(ctx, f, replicas[f.Group], old); err != nil {
-			return c, err
-		}
-		c.add(old)
-	}
-	b := member.Membership{Cluster: c.ID, Name: c.Name, Partitions: c.Partitions, HashSeed: c.HashSeed, Replica: replicas[0], Node: o.Node, Founder: true}
-	return c, member.SaveMembership(log, b)
+	return c, markSplits(temp, c.Layout())
 }
 
 // restoreTarget is the data folder being built from a backup.
 type restoreTarget struct {
 	*dataStores
-	from        location
-	clusterName string // empty: as in the backup
+	from    location
+	options RestoreOptions
+}
+
+func (t *restoreTarget) build(ctx context.Context, m *Manifest, node meta.Node) (c Restored, err error) {
+	old, metaAt, err := t.readMeta(ctx, m.Files[0])
+	if err != nil {
+		return c, err
+	}
+	how := meta.RebootstrapOptions{Name: t.options.Cluster, Node: node, Applied: metaAt.Index, NowMs: time.Now().UnixMilli()}
+	_, _ = rand.Read(how.Cluster[:]) // documented never to fail
+	made, err := meta.Rebootstrap(old, how)
+	if err != nil {
+		return c, err
+	}
+	parts, err := t.planPartitions(m, &made.Cluster)
+	if err != nil {
+		return c, err
+	}
+	for _, f := range m.Files[1:] {
+		counter := newOverdueCounter(t.options.Retention)
+		if parts.at[partition.ID(f.Group-1)], err = t.restorePartition(ctx, f, counter); err != nil {
+			return c, err
+		}
+		c.add(counter)
+	}
+	if err := parts.divide(); err != nil {
+		return c, err
+	}
+	how.Splits = uint16(parts.layout.Splits)
+	if made, err = meta.Rebootstrap(old, how); err != nil { // again, because the layout is final only now
+		return c, err
+	}
+	c.Cluster = made.Cluster
+	if c.Keys, err = keys.Restored(&made); err != nil {
+		return c, err
+	}
+	if err := parts.createReplicas(&made, metaAt); err != nil {
+		return c, err
+	}
+	return c, member.SaveMembership(t.log, member.Membership{
+		Cluster: c.ID, Name: c.Name, Partitions: c.Partitions, HashSeed: c.HashSeed, Replica: made.Replicas[0], Node: node.Name, Founder: true,
+	})
+}
+
+// planPartitions chooses the new cluster's layout.
+func (t *restoreTarget) planPartitions(m *Manifest, c *meta.Cluster) (*newPartitions, error) {
+	l := m.layout()
+	if l.Initial != int(c.Partitions) {
+		return nil, fmt.Errorf("%w: its files are of a cluster that began with %d partitions, not %d", ErrDamaged, l.Initial, c.Partitions)
+	}
+	l.Splits = max(l.Splits, int(c.Splits))
+	l, err := doubledTo(l, t.options.Partitions)
+	return &newPartitions{dataStores: t.dataStores, layout: l, hashSeed: c.HashSeed, at: map[partition.ID]storage.LogPosition{}}, err
 }
 
 // openFile opens a backup file, checks its header, and returns a reader for its records.
@@ -180,22 +217,13 @@ func (t *restoreTarget) forEachRecord(ctx context.Context, f File, visit func(he
 	return head, nil
 }
 
-func (t *restoreTarget) restoreMeta(ctx context.Context, f File, n meta.Node) (made meta.RebootstrapResult, err error) {
-	var old []meta.Record
+// readMeta returns the old records of meta, and the position at which it continues.
+func (t *restoreTarget) readMeta(ctx context.Context, f File) (old []meta.Record, at storage.LogPosition, err error) {
 	head, err := t.forEachRecord(ctx, f, func(_ *waystationv1.GroupHead, k, v []byte) error {
 		old = append(old, meta.Record{Key: bytes.Clone(k), Value: bytes.Clone(v)})
 		return nil
 	})
-	if err != nil {
-		return made, err
-	}
-	var id meta.ClusterID
-	_, _ = rand.Read(id[:]) // documented never to fail
-	made, err = meta.Rebootstrap(old, meta.RebootstrapOptions{Cluster: id, Name: t.clusterName, Node: n, Applied: head.GetIndex() + Jump, NowMs: time.Now().UnixMilli()})
-	if err != nil {
-		return made, err
-	}
-	return made, t.putMeta(made, restoredPosition(head))
+	return old, restoredPosition(head), err
 }
 
 // restoredPosition returns the index and term at which a restored group continues.
@@ -203,11 +231,12 @@ func restoredPosition(head *waystationv1.GroupHead) storage.LogPosition {
 	return storage.LogPosition{Index: head.GetIndex() + Jump, Term: head.GetTerm() + 1}
 }
 
-func (t *restoreTarget) restorePartition(ctx context.Context, f File, replica storage.ReplicaID, old *repository.RetentionPreview) error {
+// restorePartition installs the records of a file, and returns the position at which they continue.
+func (t *restoreTarget) restorePartition(ctx context.Context, f File, old *repository.RetentionPreview) (at storage.LogPosition, _ error) {
 	g := storage.RaftGroupID(f.Group)
 	stage, err := t.state.NewStage(g)
 	if err != nil {
-		return err
+		return at, err
 	}
 	head, err := t.forEachRecord(ctx, f, func(head *waystationv1.GroupHead, k, v []byte) error {
 		v, keep := repository.RebaseRecord(k, v, head.GetIndex()+Jump)
@@ -220,7 +249,7 @@ func (t *restoreTarget) restorePartition(ctx context.Context, f File, replica st
 		return stage.Add(k, v)
 	})
 	if err != nil {
-		return errors.Join(err, stage.Discard())
+		return at, errors.Join(err, stage.Discard())
 	}
-	return t.install(stage, storage.ReplicaRecord{Group: g, Replica: replica, Truncated: restoredPosition(head)})
+	return restoredPosition(head), t.installRecords(g, stage)
 }

@@ -28,7 +28,7 @@ import (
 func testRestore(t *testing.T, old folderContents, e groupExports) {
 	dir, data := t.TempDir(), t.TempDir()
 	var said []backup.File
-	m, err := backup.Write(t.Context(), dir, 2, e.source, func(f backup.File) { said = append(said, f) })
+	m, err := backup.Write(t.Context(), dir, e.source, func(f backup.File) { said = append(said, f) })
 	testkit.NoError(t, err)
 	testkit.Equal(t, "partitions come first", said, []backup.File{m.Files[1], m.Files[2], m.Files[0]})
 	testkit.Equal(t, "manifest", []any{m.ClusterID, m.Cluster, m.CreatedAt.IsZero()}, []any{fmt.Sprintf("%x", old.of.Cluster[:]), "backup-test", false})
@@ -93,7 +93,7 @@ func testBadExports(t *testing.T, e groupExports) {
 		"no records":       {e[1][:1], io.ErrUnexpectedEOF},
 	} {
 		dir, data := t.TempDir(), t.TempDir()
-		_, err := backup.Write(t.Context(), dir, 2, groupExports{e[0], c.parts, e[2]}.source, func(backup.File) {})
+		_, err := backup.Write(t.Context(), dir, groupExports{e[0], c.parts, e[2]}.source, func(backup.File) {})
 		testkit.Equal(t, name+": Write fails", err != nil, errors.Is(c.want, backup.ErrIncomplete))
 		_, err = backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, Node: "new", Logger: quiet})
 		testkit.IsError(t, name, err, c.want)
@@ -118,7 +118,7 @@ func TestWriteRetriesUntilCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	tries := 0
-	_, err := backup.Write(ctx, t.TempDir(), 1, func(ctx context.Context, _ uint32, _ func(*waystationv1.ExportGroupResponse) error) error {
+	_, err := backup.Write(ctx, t.TempDir(), func(ctx context.Context, _ uint32, _ func(*waystationv1.ExportGroupResponse) error) error {
 		if tries++; tries == 3 {
 			defer cancel()
 		}
@@ -164,14 +164,14 @@ func testRefusedRestore(t *testing.T, e groupExports) {
 	refused(dir, "group-00001.wsb is missing", func() { _ = os.Remove(filepath.Join(dir, m.Files[1].Name)) })
 
 	dir = t.TempDir() // the files say that there are three partitions, and meta says two
-	_, err := backup.Write(t.Context(), dir, 3, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+	_, err := backup.Write(t.Context(), dir, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 		parts := slices.Clone(e[min(g, 2)])
 		parts[0] = proto.CloneOf(parts[0])
 		parts[0].Head.Group, parts[0].Head.Partitions = g, 3
 		return groupExports{parts}.source(t.Context(), 0, each)
 	}, func(backup.File) {})
 	testkit.NoError(t, err)
-	refused(dir, "backup is damaged: group-00003.wsb belongs to no partition", func() {})
+	refused(dir, "backup is damaged: its files are of a cluster that began with 3 partitions, not 2", func() {})
 }
 
 // The voters of the old cluster do not come back, and the packets are older than the new retention.

@@ -19,9 +19,8 @@ const (
 type Job struct {
 	Store Store
 	// ClusterID is the cluster's id in hexadecimal.
-	ClusterID  string
-	Partitions int
-	Start      time.Time
+	ClusterID string
+	Start     time.Time
 }
 
 // Name returns the name of the backup's folder in the store.
@@ -55,7 +54,7 @@ func (j *Job) Save(ctx context.Context, from Source, onFile func(File)) (*Manife
 }
 
 func (j *Job) write(ctx context.Context, to location, from Source, onFile func(File)) (*Manifest, error) {
-	m, err := to.writeGroups(ctx, j.Partitions, from, onFile)
+	m, err := to.writeGroups(ctx, from, onFile)
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (f storeFixture) must(err error) {
 }
 
 func (f storeFixture) job(cluster string, hour int) *Job {
-	return &Job{Store: f.Store, ClusterID: cluster, Partitions: 1, Start: time.Date(2026, 1, 1, hour, 0, 0, 0, time.UTC)}
+	return &Job{Store: f.Store, ClusterID: cluster, Start: time.Date(2026, 1, 1, hour, 0, 0, 0, time.UTC)}
 }
 
 // exportsOf is a cluster whose files need several parts in a bucket.

@@ -34,7 +34,7 @@ func openStores(dataDir string, logger *slog.Logger) (*dataStores, error) {
 func (s *dataStores) close() error { return errors.Join(s.state.Close(), s.log.Close()) }
 
 // putMeta installs the new meta records as a replica.
-func (s *dataStores) putMeta(made meta.RebootstrapResult, at storage.LogPosition) error {
+func (s *dataStores) putMeta(made *meta.RebootstrapResult, at storage.LogPosition) error {
 	stage, err := s.state.NewStage(meta.MetaGroup)
 	if err != nil {
 		return err
@@ -44,18 +44,23 @@ func (s *dataStores) putMeta(made meta.RebootstrapResult, at storage.LogPosition
 			return errors.Join(err, stage.Discard())
 		}
 	}
-	return s.install(stage, storage.ReplicaRecord{Group: meta.MetaGroup, Replica: made.Replicas[0], Truncated: at})
+	if err := s.installRecords(meta.MetaGroup, stage); err != nil {
+		return err
+	}
+	return s.putReplica(storage.ReplicaRecord{Group: meta.MetaGroup, Replica: made.Replicas[0], Truncated: at})
 }
 
-// install turns the staged records into a live replica with an empty log.
-func (s *dataStores) install(stage *storage.Stage, r storage.ReplicaRecord) error {
+// installRecords replaces a group's records with the staged ones.
+func (s *dataStores) installRecords(g storage.RaftGroupID, stage *storage.Stage) error {
 	if err := stage.Seal(); err != nil {
 		return err
 	}
-	lower, upper := keyRange(r.Group)
-	if err := s.state.Install(r.Group, lower, upper); err != nil {
-		return err
-	}
+	lower, upper := keyRange(g)
+	return s.state.Install(g, lower, upper)
+}
+
+// putReplica turns a group's records into a live replica with an empty log.
+func (s *dataStores) putReplica(r storage.ReplicaRecord) error {
 	r.State = storage.ReplicaLive
 	batch := s.log.NewBatch()
 	batch.PutReplica(r)

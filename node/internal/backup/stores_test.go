@@ -136,5 +136,5 @@ func testFailingStores(t *testing.T, old folderContents, dir string, e groupExpo
 	}))
 	saved, m := e.write(t)
 	node, _ := old.view.Node(old.id.Node)
-	testkit.Equal(t, "synced commits: two replicas", eachStepFails(t, backup.RestoreOf(saved, m, node)), 2)
+	testkit.Equal(t, "synced commits: three replicas and the membership", eachStepFails(t, backup.RestoreOf(saved, m, node)), 4)
 }

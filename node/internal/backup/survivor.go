@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/storage"
 )
@@ -158,22 +159,51 @@ func (all survivingFolders) bestCopy(g storage.RaftGroupID) (from *survivingFold
 		}
 	}
 	if from == nil {
-		return nil, best, fmt.Errorf("%w of %s in these folders: name more of them with --with, %s: %w", ErrNoCopy, groupName(g), noCopyRemedy(g), errors.Join(errs...))
+		return nil, best, errors.Join(errs...)
 	}
 	return from, best, nil
 }
 
+// sourceOf returns the best copy of a live group. For a partition without a copy, it returns that of its nearest ancestor.
+func (all survivingFolders) sourceOf(l partition.Layout, live storage.RaftGroupID) (groupSource, error) {
+	var errs []error
+	for g := live; ; {
+		from, c, err := all.bestCopy(g)
+		if err == nil {
+			return groupSource{live: live, from: from, copy: c}, nil
+		}
+		errs = append(errs, err)
+		parent, ok := l.Parent(meta.PartitionOf(g))
+		if g == meta.MetaGroup || !ok {
+			return groupSource{}, fmt.Errorf("%w of %s in these folders: name more of them with --with, %s: %w",
+				ErrNoCopy, groupName(l, live), noCopyRemedy(l, live), errors.Join(errs...))
+		}
+		g = meta.RaftGroupOf(parent)
+	}
+}
+
+// newestLayout adds to l the splits whose children have a copy in any folder. Their replicas may be ahead of every copy of meta.
+func (all survivingFolders) newestLayout(l partition.Layout) partition.Layout {
+	for id := l.End(); id < idLimit(l); id++ {
+		if _, _, err := all.bestCopy(meta.RaftGroupOf(id)); err == nil {
+			l = including(l, id)
+		}
+	}
+	return l
+}
+
 // noCopyRemedy returns the advice for a group without a usable copy.
-func noCopyRemedy(g storage.RaftGroupID) string {
+func noCopyRemedy(l partition.Layout, g storage.RaftGroupID) string {
 	if g == meta.MetaGroup {
 		return "or restore a backup"
 	}
-	return fmt.Sprintf("or restore a backup, or restart it without data with --empty-partition %d (its packets are lost, the other partitions are kept)", g-1)
+	return fmt.Sprintf("or restore a backup, or restart it without data with --empty-partition %d (its packets are lost, the other partitions are kept)",
+		l.Number(meta.PartitionOf(g)))
 }
 
-func groupName(g storage.RaftGroupID) string {
+func groupName(l partition.Layout, g storage.RaftGroupID) string {
 	if g == meta.MetaGroup {
 		return "the cluster's own state"
 	}
-	return fmt.Sprintf("partition %d", g-1)
+	return fmt.Sprintf("partition %d", l.Number(meta.PartitionOf(g)))
 }

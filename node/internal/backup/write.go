@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -15,10 +16,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/internal/protocol/partition"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// Source streams one raft group of a cluster: the header first, then the records.
+// Source streams one raft group of a cluster: the header first, then the records. For a partition that has been split, it streams the
+// lowest heir.
 type Source func(ctx context.Context, group uint32, each func(*waystationv1.ExportGroupResponse) error) error
 
 // ErrRetry is returned by a Source to make Write request the group again from the start.
@@ -31,11 +34,11 @@ const headMagic = "wsbackup\x01"
 // Write creates a backup in dir, which must be absent or empty. It writes the partitions first and
 // meta last, so that meta knows everything that the partitions refer to. It calls onFile after each
 // group.
-func Write(ctx context.Context, dir string, partitions int, from Source, onFile func(File)) (*Manifest, error) {
+func Write(ctx context.Context, dir string, from Source, onFile func(File)) (*Manifest, error) {
 	if err := ensureEmptyDir(dir); err != nil {
 		return nil, fmt.Errorf("back up: %w", err)
 	}
-	m, err := inDir(dir).writeGroups(ctx, partitions, from, onFile)
+	m, err := inDir(dir).writeGroups(ctx, from, onFile)
 	if err == nil {
 		err = inDir(dir).writeManifest(ctx, m)
 	}
@@ -46,10 +49,11 @@ func Write(ctx context.Context, dir string, partitions int, from Source, onFile 
 }
 
 // writeGroups writes all files but the manifest, and returns the manifest.
-func (l location) writeGroups(ctx context.Context, partitions int, from Source, onFile func(File)) (*Manifest, error) {
-	m := &Manifest{Format: Format, Partitions: partitions, CreatedAt: time.Now().UTC().Truncate(time.Second), Files: make([]File, partitions+1)}
-	for i := range m.Files {
-		group := uint32((i + 1) % len(m.Files))
+func (l location) writeGroups(ctx context.Context, from Source, onFile func(File)) (*Manifest, error) {
+	m := &Manifest{Format: Format, CreatedAt: time.Now().UTC().Truncate(time.Second), Files: make([]File, 1)}
+	var walk rangeWalk
+	for {
+		group := walk.group()
 		f, head, err := l.writeGroup(ctx, group, from)
 		for errors.Is(err, ErrRetry) && ctx.Err() == nil {
 			f, head, err = l.writeGroup(ctx, group, from)
@@ -57,18 +61,26 @@ func (l location) writeGroups(ctx context.Context, partitions int, from Source, 
 		if err != nil {
 			return nil, fmt.Errorf("back up group %d: %w", group, err)
 		}
-		if int(head.GetPartitions()) != partitions || head.GetGroup() != group {
-			return nil, fmt.Errorf("back up group %d: the node answered with group %d of %d partitions", group, head.GetGroup(), head.GetPartitions())
+		id, initial := hex.EncodeToString(head.GetClusterId()), int(head.GetPartitions())
+		if m.Partitions == 0 {
+			m.ClusterID, walk.layout.Initial = id, min(max(initial, 1), partition.MaxCount)
 		}
-		id := hex.EncodeToString(head.GetClusterId())
-		if i > 0 && id != m.ClusterID {
+		if initial != walk.layout.Initial || group == 0 && f.Group != 0 || group != 0 && !walk.advance(f.Group) {
+			return nil, fmt.Errorf("back up group %d: the node answered with group %d of %d partitions", group, f.Group, initial)
+		}
+		if id != m.ClusterID {
 			return nil, fmt.Errorf("back up group %d: cluster %s answered in place of cluster %s: check --addr", group, id, m.ClusterID)
 		}
-		m.ClusterID, m.Cluster = id, head.GetClusterName()
-		m.Files[group] = f
 		onFile(f)
+		if group == 0 {
+			m.Files[0], m.Cluster = f, head.GetClusterName()
+			return m, nil
+		}
+		m.Files, m.Partitions = append(m.Files, f), m.Partitions+1
+		if int(f.Group) > initial {
+			m.Format, m.Initial = splitFormat, initial
+		}
 	}
-	return m, nil
 }
 
 // hashingWriter counts and hashes the bytes that it writes.
@@ -85,38 +97,39 @@ func (s *hashingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-func (l location) writeGroup(ctx context.Context, group uint32, from Source) (File, *waystationv1.GroupHead, error) {
-	out := File{Name: fileName(group), Group: group}
-	f, err := l.store.create(ctx, l.folder, out.Name)
-	if err != nil {
-		return out, nil, err
-	}
-	buf := bufio.NewWriterSize(f, 1<<20)
+// writeGroup writes the file of the group that the source answers with.
+func (l location) writeGroup(ctx context.Context, group uint32, from Source) (_ File, head *waystationv1.GroupHead, _ error) {
+	var file fileWriter
+	buf := bufio.NewWriterSize(nil, 1<<20)
 	w := &hashingWriter{w: buf, sum: sha256.New()}
-	var head *waystationv1.GroupHead
-	err = from(ctx, group, func(r *waystationv1.ExportGroupResponse) error {
-		if head == nil {
-			if head = r.GetHead(); head == nil {
-				return errors.New("the node sent no head")
-			}
-			return writeHead(w, head)
+	err := from(ctx, group, func(r *waystationv1.ExportGroupResponse) error {
+		if file != nil {
+			_, err := w.Write(r.GetData())
+			return err
 		}
-		_, err := w.Write(r.GetData())
-		return err
+		if head = r.GetHead(); head == nil {
+			return errors.New("the node sent no head")
+		}
+		created, err := l.store.create(ctx, l.folder, fileName(head.GetGroup()))
+		if err != nil {
+			return err
+		}
+		file = created
+		buf.Reset(file)
+		return writeHead(w, head)
 	})
-	if err == nil && head == nil {
-		err = io.ErrUnexpectedEOF
+	if file == nil {
+		return File{}, nil, cmp.Or(err, io.ErrUnexpectedEOF)
 	}
 	if err == nil {
 		err = buf.Flush()
 	}
 	if err == nil {
-		err = f.Commit()
+		err = file.Commit()
 	} else {
-		err = errors.Join(err, f.Abort())
+		err = errors.Join(err, file.Abort())
 	}
-	out.Index, out.Bytes, out.SHA256 = head.GetIndex(), w.bytes, hex.EncodeToString(w.sum.Sum(nil))
-	return out, head, err
+	return File{Name: fileName(head.GetGroup()), Group: head.GetGroup(), Index: head.GetIndex(), Bytes: w.bytes, SHA256: hex.EncodeToString(w.sum.Sum(nil))}, head, err
 }
 
 func writeHead(w io.Writer, head *waystationv1.GroupHead) error {

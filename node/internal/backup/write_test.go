@@ -31,7 +31,7 @@ func TestWriteAgain(t *testing.T) {
 		return errors.Join(err, each(&waystationv1.ExportGroupResponse{Data: []byte("whole")}))
 	}
 	dir := t.TempDir()
-	m, err := Write(t.Context(), dir, 1, from, func(File) {})
+	m, err := Write(t.Context(), dir, from, func(File) {})
 	if err != nil || tries != 3 {
 		t.Fatalf("after %d tries: %v", tries, err)
 	}
@@ -48,7 +48,7 @@ func TestManifestDescribesItsFilesAndIsPrivate(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		time.Sleep(1500 * time.Millisecond)
 		dir := filepath.Join(t.TempDir(), "new")
-		_, err := Write(t.Context(), dir, 1, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+		_, err := Write(t.Context(), dir, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 			head := &waystationv1.GroupHead{Group: g, Partitions: 1, Index: uint64(7 + g), ClusterId: []byte{0xab}, ClusterName: "c"}
 			return each(&waystationv1.ExportGroupResponse{Head: head})
 		}, func(File) {})
@@ -75,7 +75,7 @@ func TestManifestDescribesItsFilesAndIsPrivate(t *testing.T) {
 
 func TestWriteAsksAgainOnlyWhenTheSourceSaysSo(t *testing.T) {
 	calls := 0
-	_, err := Write(t.Context(), t.TempDir(), 1, func(ctx context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+	_, err := Write(t.Context(), t.TempDir(), func(ctx context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 		if calls++; calls > 1 {
 			return headsOnly(ctx, g, each)
 		}
@@ -91,7 +91,7 @@ func TestManifestIsWrittenLast(t *testing.T) {
 		dir, calls := t.TempDir(), 0
 		ctx, cancel := context.WithCancel(t.Context())
 		var done []uint32
-		_, err := Write(ctx, dir, 2, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
+		_, err := Write(ctx, dir, func(_ context.Context, g uint32, each func(*waystationv1.ExportGroupResponse) error) error {
 			if calls++; calls == failing {
 				cancel()
 				return ErrRetry

@@ -46,9 +46,9 @@ func runBackup(ctx context.Context, cmd *command.Invocation) error {
 	}
 	partitions := len(d.GetPartitions())
 	if store != nil {
-		return c.save(ctx, p, &backup.Job{Store: store, ClusterID: d.GetClusterId(), Partitions: partitions, Start: time.Now()})
+		return c.save(ctx, p, &backup.Job{Store: store, ClusterID: d.GetClusterId(), Start: time.Now()}, partitions)
 	}
-	m, err := backup.Write(ctx, c.dir, partitions, c.export, c.progress(partitions))
+	m, err := backup.Write(ctx, c.dir, c.export, c.progress(partitions))
 	if err != nil {
 		return err
 	}
@@ -87,8 +87,8 @@ func (c *backupCommand) progress(partitions int) func(backup.File) {
 }
 
 // save adds a backup to the store, records it in the cluster, and then deletes old ones.
-func (c *backupCommand) save(ctx context.Context, p waystationv1.WaystationClient, job *backup.Job) error {
-	m, err := job.Save(ctx, c.export, c.progress(job.Partitions))
+func (c *backupCommand) save(ctx context.Context, p waystationv1.WaystationClient, job *backup.Job, partitions int) error {
+	m, err := job.Save(ctx, c.export, c.progress(partitions))
 	if err != nil {
 		return err
 	}

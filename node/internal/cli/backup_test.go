@@ -106,7 +106,7 @@ func oldBackup(t *testing.T) (dir string) {
 		if err := errors.Join(publish("dead"), c.Work(t.Context(), "g", reject, client.WithMaxPackets(1)), publish("r"), publish("r")); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := backup.Write(t.Context(), dir, 2, (&backupCommand{Invocation: invoked(n, io.Discard)}).export, func(backup.File) {}); err != nil {
+		if _, err := backup.Write(t.Context(), dir, (&backupCommand{Invocation: invoked(n, io.Discard)}).export, func(backup.File) {}); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -59,6 +59,7 @@ func parseRestore(cmd *command.Invocation) (*restoreCommand, error) {
 	set.StringVar(&c.RestoreOptions.Node, "name", "", "`NAME` of the new node (default: the host name)")
 	set.DurationVar(&c.Retention, "retention", 0, "the new cluster keeps packets for `DURATION`, and dead letters at least that long (default: as in the old cluster)")
 	set.StringVar(&c.Cluster, "cluster-name", "", "`NAME` of the new cluster (default: that of the old cluster)")
+	set.IntVar(&c.Partitions, "partitions", 0, "the new cluster has `N` partitions: the backup's number, doubled one or more times (default: as in the old cluster)")
 	set.StringVar(&c.from, "from", "", "restore from this `STORE`, a folder or s3://BUCKET/PREFIX; BACKUP is then a name in it (default: the newest complete backup)")
 	c.store = addStoreFlags(set)
 	set.BoolVar(&c.ifEmpty, "if-empty", false, "do nothing if the data folder holds a node already")
@@ -94,6 +95,9 @@ func (c *restoreCommand) validate(set *pflag.FlagSet) error {
 		if _, _, err := net.SplitHostPort(addr); err != nil || strings.Contains(addr, "/") {
 			return command.Usagef("restore: --peers %q: want HOST:PORT, such as 10.0.0.8:7401", addr)
 		}
+	}
+	if set.Changed("partitions") && c.Partitions < 1 {
+		return command.Usagef("restore: --partitions %d: want the backup's number doubled one or more times, or leave it out", c.Partitions)
 	}
 	if c.Cluster != "" && !config.ValidClusterName(c.Cluster) {
 		return command.Usagef("restore: --cluster-name %q: want 1 to 64 printable characters", c.Cluster)

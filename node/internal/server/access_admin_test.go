@@ -166,7 +166,7 @@ func TestKeysSurviveRestoreWhichListsThem(t *testing.T) {
 	root.must("RequireKeys", "", nil)
 	dir, data := filepath.Join(t.TempDir(), "backup"), dataDir(t)
 	reader := root.create("reader", grantRead+`,"cluster":true`)
-	testkit.NoError(t, testkit.ErrorOf(backup.Write(reader.context(t.Context()), dir, testConfig("").Partitions, root.n.export, func(backup.File) {})))
+	testkit.NoError(t, testkit.ErrorOf(backup.Write(reader.context(t.Context()), dir, root.n.export, func(backup.File) {})))
 	root.n.stop()
 	restored, err := backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, Node: "test", Logger: slog.New(slog.DiscardHandler)})
 	testkit.NoError(t, err)

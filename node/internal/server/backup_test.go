@@ -41,7 +41,7 @@ func (n *node) backup(dir string) *backup.Manifest {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
 	defer cancel()
-	m, err := backup.Write(ctx, dir, len(n.describe().GetPartitions()), n.export, func(backup.File) {})
+	m, err := backup.Write(ctx, dir, n.export, func(backup.File) {})
 	testkit.NoError(n.t, err)
 	return m
 }
@@ -148,7 +148,7 @@ func TestNamespacesSurviveRestoreAndRecovery(t *testing.T) {
 		}
 		return old.export(ctx, group, each)
 	}
-	testkit.NoError(t, testkit.ErrorOf(backup.Write(t.Context(), dir, len(old.describe().GetPartitions()), source, func(backup.File) {})))
+	testkit.NoError(t, testkit.ErrorOf(backup.Write(t.Context(), dir, source, func(backup.File) {})))
 	old.stop()
 	data := dataDir(t)
 	testkit.NoError(t, testkit.ErrorOf(backup.Restore(t.Context(), dir, backup.RestoreOptions{DataDir: data, Node: "test", Logger: logger})))

@@ -161,7 +161,7 @@ func (n *node) startAdmin(b *member.Membership, in *instance) (err error) {
 		Settings: n.cfg, Limits: wireLimits(&n.cfg.Limits), Self: n.stores.id.Node, Founder: b.Founder, TargetLevel: n.targetLevel,
 		Meta: n.meta, Calls: n.calls, Member: n.member, Engine: n.engine, Relay: n.relay, Census: n.census,
 		Copies: copies.New(copies.Config{
-			Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partitions: n.relay.Partitions(),
+			Self: n.stores.id.Node, Nodes: n.member, Engine: n.engine, Meta: n.meta, Calls: n.calls, Partition: n.relay.Partition,
 			Log: n.stores.log, State: n.stores.state, OnDamage: n.stores.quarantineIfReplaceable, BytesPerSecond: copies.DefaultBytesPerSecond, Logger: n.logger,
 		}),
 		Gate: n.security.gate, Audit: n.security.audit, Health: in.health,

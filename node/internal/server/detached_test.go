@@ -127,7 +127,7 @@ func (f *fixture) backUp(meanwhile func()) (dir string) {
 		return err
 	}
 	dir = filepath.Join(f.t.TempDir(), "backup")
-	testkit.NoError(f.t, testkit.ErrorOf(backup.Write(f.ctx, dir, 1, source, func(backup.File) {})))
+	testkit.NoError(f.t, testkit.ErrorOf(backup.Write(f.ctx, dir, source, func(backup.File) {})))
 	return dir
 }
 

@@ -222,7 +222,7 @@ func TestBackupWithoutRoom(t *testing.T) {
 	for i := range 8 {
 		n.publish(fmt.Sprintf("acme/r%d", i), strings.Repeat("x", 4<<20))
 	}
-	_, err := backup.Write(t.Context(), filepath.Join(t.TempDir(), "backup"), len(n.describe().GetPartitions()), n.export, func(backup.File) {})
+	_, err := backup.Write(t.Context(), filepath.Join(t.TempDir(), "backup"), n.export, func(backup.File) {})
 	if err == nil || !strings.Contains(err.Error(), "no room on disk") {
 		t.Errorf("backup: %v", err)
 	}

@@ -55,7 +55,7 @@ func localCopiesIn(t *testing.T, state *storage.State) *Copies {
 		b.Set(slices.Concat(lower, []byte{200, i}), make([]byte, 1<<20))
 	}
 	testkit.NoError(t, b.Commit())
-	return New(Config{Engine: e, Log: log, State: state, Meta: store, BytesPerSecond: 1 << 20, Logger: quiet})
+	return New(Config{Engine: e, Log: log, State: state, Meta: store, Partition: noPartition, BytesPerSecond: 1 << 20, Logger: quiet})
 }
 
 func TestSumOfALocalReplica(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/member/peers"
 	"github.com/waystation/waystation/storage"
@@ -27,14 +28,15 @@ type Nodes interface {
 
 // Config configures Copies.
 type Config struct {
-	Self       identity.NodeID
-	Nodes      Nodes
-	Engine     *cluster.Engine
-	Log        *raftlog.Log
-	State      *storage.State
-	Meta       *meta.Store
-	Calls      *meta.Calls
-	Partitions []*actors.Partition
+	Self   identity.NodeID
+	Nodes  Nodes
+	Engine *cluster.Engine
+	Log    *raftlog.Log
+	State  *storage.State
+	Meta   *meta.Store
+	Calls  *meta.Calls
+	// Partition returns a partition, which need not be live.
+	Partition func(partition.ID) *actors.Partition
 	// OnDamage is called for a damaged replica, and reports whether the replica was quarantined.
 	OnDamage func(g storage.RaftGroupID, err error) bool
 	// BytesPerSecond limits the total rate at which this node's replicas are read.
@@ -70,10 +72,16 @@ func (c *Copies) acquireRead(ctx context.Context) (end func(), err error) {
 }
 
 func (c *Copies) partition(g storage.RaftGroupID) *actors.Partition {
-	if g == meta.MetaGroup || int(g) > len(c.cfg.Partitions) {
+	if g == meta.MetaGroup || g > 2*partition.MaxCount {
 		return nil
 	}
-	return c.cfg.Partitions[g-1]
+	return c.cfg.Partition(meta.PartitionOf(g))
+}
+
+func (c *Copies) layout() partition.Layout { return c.cfg.Meta.View().Cluster.Layout() }
+
+func (c *Copies) isRetired(g storage.RaftGroupID) bool {
+	return g != meta.MetaGroup && c.layout().IsRetired(meta.PartitionOf(g))
 }
 
 // isDamage reports whether err means that the replica's data is damaged.
@@ -82,7 +90,10 @@ func isDamage(err error) bool {
 		errors.Is(err, applied.ErrDamaged) || errors.Is(err, applied.ErrReplicaDamaged) || errors.As(err, new(*repository.CorruptError))
 }
 
-var errNoGroup = errors.New("there is no such group")
+var (
+	errNoGroup = errors.New("there is no such group")
+	errSplit   = errors.New("the partition is being split")
+)
 
 // peerClient returns a client for another node.
 func (c *Copies) peerClient(n identity.NodeID) (peerv1.PeerClient, error) {

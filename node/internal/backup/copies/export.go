@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/cluster/identity"
+	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -25,11 +27,22 @@ const exportChunkBytes = 256 << 10
 // Export streams a raft group's state, with all payloads that it refers to, from the group's
 // leader. It sends the header first, and then the encoded records in chunks. send may block to
 // apply backpressure. A chunk is valid only during the call of send.
+//
+// For a partition that has been split, Export streams its lowest heir. The header names that group.
 func (c *Copies) Export(ctx context.Context, g storage.RaftGroupID, send func(*waystationv1.ExportGroupResponse) error) error {
-	if int(g) > len(c.cfg.Partitions) {
+	if !c.awaitGroup(ctx, g) {
 		return fmt.Errorf("export group %d: %w", g, errNoGroup)
 	}
-	leader, _, err := c.findLeader(ctx, g)
+	find := func() (identity.NodeID, error) {
+		for {
+			n, _, err := c.findLeader(ctx, g)
+			if !errors.Is(err, errSplit) {
+				return n, err
+			}
+			g = meta.RaftGroupOf(c.layout().Heirs(meta.PartitionOf(g))[0])
+		}
+	}
+	leader, err := find()
 	if err != nil {
 		return fmt.Errorf("export group %d: %w", g, err)
 	}
@@ -44,11 +57,20 @@ func (c *Copies) Export(ctx context.Context, g storage.RaftGroupID, send func(*w
 			return nil
 		}
 		return err
-	}, func() (identity.NodeID, error) {
-		n, _, err := c.findLeader(ctx, g)
-		return n, err
-	})
+	}, find)
+	if broken != nil && c.isRetired(g) { // this code makes a backup ask again
+		return status.Errorf(codes.Unavailable, "export group %d: %v: %v", g, errSplit, broken)
+	}
 	return errors.Join(broken, err)
+}
+
+// awaitGroup reports whether a group exists or has existed. It waits briefly, because the caller may have learned of a split from another node.
+func (c *Copies) awaitGroup(ctx context.Context, g storage.RaftGroupID) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	exists := func(v *meta.View) bool { return g < meta.RaftGroupOf(v.Cluster.Layout().End()) }
+	c.cfg.Meta.Await(ctx, exists)
+	return exists(c.cfg.Meta.View())
 }
 
 // isDiskFull reports whether err means that the leader, local or remote, lacks the disk space for
@@ -109,6 +131,9 @@ func (c *Copies) exportLocal(ctx context.Context, g storage.RaftGroupID, send fu
 	}
 	level := uint64(view.Cluster.FeatureLevel)
 	if p := c.partition(g); p != nil {
+		if _, sealed := p.Sealed(); sealed { // its children may have acknowledged packets already
+			return fmt.Errorf("export group %d: %w", g, errSplit)
+		}
 		head.LogTimeMs = repository.Read(p, (*repository.View).LogTime)
 		level = repository.Read(p, func(m *repository.View) uint64 { return m.Config().FeatureLevel })
 	}

@@ -64,7 +64,7 @@ func TestExportFailsWithoutAReachableLeader(t *testing.T) {
 			1: "4.75s export group 0: connections to peers are closed",
 			9: "4.75s export group 0: the address of node " + identity.NodeID{9}.String() + " is not known",
 		} {
-			c := New(Config{Nodes: &fakePeer{pool: closed, reports: func() map[identity.NodeID]*peerv1.ReportResponse {
+			c := New(Config{Meta: emptyMeta(t), Nodes: &fakePeer{pool: closed, reports: func() map[identity.NodeID]*peerv1.ReportResponse {
 				return map[identity.NodeID]*peerv1.ReportResponse{{node}: {Groups: []*peerv1.GroupReport{{Term: uint64(node)}}}}
 			}}})
 			begin := time.Now()

@@ -27,15 +27,15 @@ func withPartitions(t *testing.T, kv storage.KV) *Copies {
 	relay, err := actors.NewRelay(cfg, c.cfg.Engine, state, quiet, prometheus.NewRegistry())
 	testkit.NoError(t, err)
 	t.Cleanup(func() { testkit.NoError(t, relay.Stop(context.Background())) })
-	c.cfg.Partitions = relay.Partitions()
-	for _, p := range c.cfg.Partitions {
+	c.cfg.Partition = relay.Partition
+	for _, p := range relay.Partitions() {
 		testkit.NoError(t, c.cfg.Engine.AddGroup(p.Group(), 1, p))
 	}
 	time.Sleep(2 * time.Second)
 
 	settings, raw, done := repository.DefaultConfig(), make([]byte, 1<<20), make(chan error)
 	settings.Version = 1
-	c.cfg.Partitions[1].Command(func(b *repository.EntryBuilder) {
+	relay.Partition(1).Command(func(b *repository.EntryBuilder) {
 		b.AddConfigure(&settings)
 		b.BeginPublish()
 		b.BeginRepo([]byte("r"))

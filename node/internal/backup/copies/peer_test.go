@@ -11,12 +11,21 @@ import (
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/internal/member/peers"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/memstore"
 )
+
+func noPartition(partition.ID) *actors.Partition { return nil }
+
+func emptyMeta(t *testing.T) *meta.Store {
+	store, err := meta.Open(storage.NewState(memstore.New(), quiet))
+	testkit.NoError(t, err)
+	return store
+}
 
 // fakePeer stands for all other nodes.
 type fakePeer struct {
@@ -67,12 +76,12 @@ func (p *fakePeer) copies(t *testing.T) *Copies {
 	peers.Register(s, p)
 	go s.Serve(l)
 	t.Cleanup(func() { p.pool.Close(); s.Stop() })
-	store, err := meta.Open(storage.NewState(memstore.New(), quiet))
-	testkit.NoError(t, err)
+	store := emptyMeta(t)
 	store.View().Nodes = []meta.Node{{ID: identity.NodeID{1}, Name: "one"}}
 	store.View().Replicas = []meta.Replica{
 		{ID: 7, Group: 2, Node: identity.NodeID{1}, State: meta.ReplicaWanted},
 		{ID: 8, Group: 2, Node: identity.NodeID{2}, State: 99}, // does not run
 	}
-	return New(Config{Nodes: p, Meta: store, Partitions: make([]*actors.Partition, 2), Logger: quiet})
+	store.View().Cluster.Partitions = 2
+	return New(Config{Nodes: p, Meta: store, Partition: noPartition, Logger: quiet})
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/protocol/partition"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/storage"
@@ -29,16 +31,34 @@ const armTimeout = 10 * time.Second
 func (c *Copies) Verify(ctx context.Context, limit time.Duration) (*waystationv1.VerifyClusterResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	out := &waystationv1.VerifyClusterResponse{}
-	for g := range storage.RaftGroupID(len(c.cfg.Partitions) + 1) {
-		v := &waystationv1.VerifiedGroup{Meta: g == meta.MetaGroup}
-		if g != meta.MetaGroup {
-			v.Partition = uint32(g) - 1
+	out := &waystationv1.VerifyClusterResponse{Groups: []*waystationv1.VerifiedGroup{{Meta: true}}}
+	c.verifyGroup(ctx, meta.MetaGroup, out.GetGroups()[0])
+	var verified []partition.ID
+	for todo := slices.Collect(c.layout().Live()); len(todo) > 0; {
+		id, v := todo[0], &waystationv1.VerifiedGroup{}
+		c.awaitFirstLeader(ctx, id)
+		c.verifyGroup(ctx, meta.RaftGroupOf(id), v)
+		if l := c.layout(); l.IsRetired(id) {
+			todo = append(l.Heirs(id), todo[1:]...)
+		} else {
+			todo, verified, out.Groups = todo[1:], append(verified, id), append(out.Groups, v)
 		}
-		c.verifyGroup(ctx, g, v)
-		out.Groups = append(out.Groups, v)
+	}
+	l := c.layout()
+	for i, id := range verified {
+		out.Groups[i+1].Partition = uint32(l.Number(id))
 	}
 	return out, nil
+}
+
+// awaitFirstLeader gives the replicas of a partition that a split has just created up to armTimeout to start.
+func (c *Copies) awaitFirstLeader(ctx context.Context, id partition.ID) {
+	ctx, cancel := context.WithTimeout(ctx, armTimeout)
+	defer cancel()
+	c.cfg.Meta.Await(ctx, func(v *meta.View) bool {
+		parent, retiring := v.RetiringParent()
+		return !retiring || !v.Cluster.Layout().Descends(id, meta.PartitionOf(parent))
+	})
 }
 
 // verifyGroup compares the replicas of one group, and writes the result to v.
@@ -58,11 +78,11 @@ func (c *Copies) verifyGroup(ctx context.Context, g storage.RaftGroupID, v *ways
 }
 
 // findLeader returns the node that leads a group, and its applied index. It waits up to armTimeout
-// for a group without a leader.
+// for a group without a leader. It returns errSplit for a retired partition.
 func (c *Copies) findLeader(ctx context.Context, g storage.RaftGroupID) (n identity.NodeID, applied uint64, err error) {
 	limited, cancel := context.WithTimeout(ctx, armTimeout)
 	defer cancel()
-	for {
+	for !c.isRetired(g) {
 		asked, done := context.WithTimeout(limited, time.Second)
 		reports := c.cfg.Nodes.Reports(asked)
 		done()
@@ -81,6 +101,7 @@ func (c *Copies) findLeader(ctx context.Context, g storage.RaftGroupID) (n ident
 			return n, 0, fmt.Errorf("no leader answers: %w", limited.Err())
 		}
 	}
+	return n, 0, errSplit
 }
 
 // replicaCheck is the state of one replica during a comparison.

@@ -44,7 +44,7 @@ func TestJudge(t *testing.T) {
 func TestLeaderHasTheHighestTerm(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		begin := time.Now()
-		c := New(Config{Nodes: &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse {
+		c := New(Config{Meta: emptyMeta(t), Nodes: &fakePeer{reports: func() map[identity.NodeID]*peerv1.ReportResponse {
 			if time.Since(begin) < time.Second {
 				return nil
 			}
