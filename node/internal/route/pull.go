@@ -23,8 +23,15 @@ const (
 // Pull implements api.Delivery with a short session over all nodes. If the worker still holds
 // leases, Pull returns only their packets.
 func (r *Router) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.Delivery, error) {
-	if !r.table.Load().anyRemote || cfg.Max > maxPullPackets || cfg.WaitMs > maxPullWaitMs {
+	if cfg.Max > maxPullPackets || cfg.WaitMs > maxPullWaitMs {
 		return r.delivery.Pull(ctx, cfg)
+	}
+	if start := time.Now(); !r.table.Load().anyRemote {
+		out, moved, err := r.pullLocally(ctx, cfg)
+		if !moved {
+			return out, err
+		}
+		cfg.WaitMs -= min(cfg.WaitMs, uint32(time.Since(start).Milliseconds()))
 	}
 	cfg.Max = cmp.Or(cfg.Max, defaultPullPackets)
 	s, err := r.openRouted(ctx, delivery.SessionConfig{Group: cfg.Group, Worker: cfg.Worker, LeaseMs: cfg.LeaseMs, Description: cfg.Description(), Variant: cfg.Variant, MustExist: cfg.MustExist}, 0)
@@ -49,6 +56,21 @@ func (r *Router) Pull(ctx context.Context, cfg delivery.PullConfig) ([]delivery.
 		s.Settle(surplus, func([]delivery.SettleReply) {})
 	}
 	return out[:n], err
+}
+
+// pullLocally pulls from this node alone. It gives up, with moved set, if another node begins to lead before there is a packet.
+func (r *Router) pullLocally(ctx context.Context, cfg delivery.PullConfig) (out []delivery.Delivery, moved bool, err error) {
+	local, cancel := context.WithCancel(ctx)
+	defer cancel()
+	endIfMoved := func() {
+		if r.table.Load().anyRemote {
+			cancel()
+		}
+	}
+	defer r.watchTable(endIfMoved)()
+	endIfMoved() // the table may have changed before watchTable
+	out, err = r.delivery.Pull(local, cfg)
+	return out, err != nil && local.Err() != nil && ctx.Err() == nil, err
 }
 
 // routedPull is the state of one Pull.

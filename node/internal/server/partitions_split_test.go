@@ -165,3 +165,17 @@ func TestSplitContinuesWhenANodeFailsAtAnyStep(t *testing.T) {
 		}
 	}
 }
+
+func TestPullThatBeginsWithoutALeaderGetsItsPacket(t *testing.T) {
+	withTimedCluster(t, func(t *testing.T, nodes []*fixture) {
+		f := nodes[1]
+		f.postOK("/v1/groups", `{"name":"g"}`)
+		f.postOK("/v1/repos/r/packets", "x")
+		time.AfterFunc(time.Second, func() { nodes[0].splitUpTo(2) })
+		for f.relay.Layout().Splits == 0 {
+			advance(time.Millisecond)
+		}
+		r := testkit.Must(f.rpc.Pull(f.ctx, &waystationv1.PullRequest{Group: "g", WaitMs: 10_000}))
+		testkit.Equal(t, "packets", len(r.GetDeliveries()), 1)
+	}, withOnePartition)
+}
