@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The relay uses it to keep
@@ -13016,7 +13016,9 @@ type DescribeClusterResponse struct {
 	// PreferredZones are as in PreferZonesRequest.
 	PreferredZones []string `protobuf:"bytes,14,rep,name=preferred_zones,json=preferredZones,proto3" json:"preferred_zones,omitempty"`
 	// ZoneSurvival is absent if no node has a zone.
-	ZoneSurvival  *ZoneSurvival `protobuf:"bytes,15,opt,name=zone_survival,json=zoneSurvival,proto3" json:"zone_survival,omitempty"`
+	ZoneSurvival *ZoneSurvival `protobuf:"bytes,15,opt,name=zone_survival,json=zoneSurvival,proto3" json:"zone_survival,omitempty"`
+	// Doubling is absent unless a doubling is running or was stopped halfway, or the automatic doubling is on.
+	Doubling      *Doubling `protobuf:"bytes,16,opt,name=doubling,proto3" json:"doubling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13152,6 +13154,13 @@ func (x *DescribeClusterResponse) GetPreferredZones() []string {
 func (x *DescribeClusterResponse) GetZoneSurvival() *ZoneSurvival {
 	if x != nil {
 		return x.ZoneSurvival
+	}
+	return nil
+}
+
+func (x *DescribeClusterResponse) GetDoubling() *Doubling {
+	if x != nil {
+		return x.Doubling
 	}
 	return nil
 }
@@ -13551,6 +13560,577 @@ func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
 	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
+// Doubling describes the growth of the number of partitions.
+type Doubling struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// State is one of running, stopped, idle. A stopped doubling has split only some of the partitions.
+	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// Partitions is the current number of partitions.
+	Partitions uint32 `protobuf:"varint,2,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	// Target is the number at the end of the running or stopped doubling. It is 0 in the state idle.
+	Target uint32 `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`
+	// AutoMax is as max in SetAutoDoublingRequest.
+	AutoMax uint32 `protobuf:"varint,4,opt,name=auto_max,json=autoMax,proto3" json:"auto_max,omitempty"`
+	// Splitting is the id of the partition that is being split, as in DescribeClusterResponse.partitions.
+	Splitting *uint32 `protobuf:"varint,5,opt,name=splitting,proto3,oneof" json:"splitting,omitempty"`
+	// WaitingFor is text for the operator. It says what the split needs for its next step.
+	WaitingFor string `protobuf:"bytes,6,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	// Nodes are the nodes that work on the split, sorted by name.
+	Nodes         []*SplitProgress `protobuf:"bytes,7,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Doubling) Reset() {
+	*x = Doubling{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Doubling) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Doubling) ProtoMessage() {}
+
+func (x *Doubling) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Doubling.ProtoReflect.Descriptor instead.
+func (*Doubling) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+}
+
+func (x *Doubling) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Doubling) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
+func (x *Doubling) GetTarget() uint32 {
+	if x != nil {
+		return x.Target
+	}
+	return 0
+}
+
+func (x *Doubling) GetAutoMax() uint32 {
+	if x != nil {
+		return x.AutoMax
+	}
+	return 0
+}
+
+func (x *Doubling) GetSplitting() uint32 {
+	if x != nil && x.Splitting != nil {
+		return *x.Splitting
+	}
+	return 0
+}
+
+func (x *Doubling) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
+func (x *Doubling) GetNodes() []*SplitProgress {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+// SplitProgress says how far one node has copied a partition into its two halves.
+type SplitProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Node is the node's name.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// State is one of waiting, copying, ready, blocked, down.
+	State       string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	CopiedBytes uint64 `protobuf:"varint,3,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	// TotalBytes is an estimate until the copy is complete.
+	TotalBytes uint64 `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	// Problem says why the node is blocked. The node keeps trying.
+	Problem       string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SplitProgress) Reset() {
+	*x = SplitProgress{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SplitProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SplitProgress) ProtoMessage() {}
+
+func (x *SplitProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SplitProgress.ProtoReflect.Descriptor instead.
+func (*SplitProgress) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+}
+
+func (x *SplitProgress) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SplitProgress) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SplitProgress) GetCopiedBytes() uint64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
+func (x *SplitProgress) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *SplitProgress) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+type DoublePartitionsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// DryRun makes all checks, and changes nothing.
+	DryRun bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Target is the number of partitions that the caller expects afterwards, or 0 for the next doubling. If the cluster already
+	// has that many, the call changes nothing. So a request with a target can be repeated even after the doubling has ended.
+	Target        uint32 `protobuf:"varint,2,opt,name=target,proto3" json:"target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DoublePartitionsRequest) Reset() {
+	*x = DoublePartitionsRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DoublePartitionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DoublePartitionsRequest) ProtoMessage() {}
+
+func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DoublePartitionsRequest.ProtoReflect.Descriptor instead.
+func (*DoublePartitionsRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+}
+
+func (x *DoublePartitionsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *DoublePartitionsRequest) GetTarget() uint32 {
+	if x != nil {
+		return x.Target
+	}
+	return 0
+}
+
+type DoublePartitionsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Partitions is the current number of partitions, and target is the number after the doubling.
+	Partitions uint32 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Target     uint32 `protobuf:"varint,2,opt,name=target,proto3" json:"target,omitempty"`
+	// Started is true if this call has started the doubling, or would have without dry_run. It is false if the doubling was
+	// already running or complete.
+	Started bool `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
+	// Disks has the result of the check for each node, sorted by name. It is empty unless started is true.
+	Disks []*SplitSpace `protobuf:"bytes,4,rep,name=disks,proto3" json:"disks,omitempty"`
+	// Warning is text for the operator. A dry run sets it if the doubling would raise the feature level.
+	Warning       string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DoublePartitionsResponse) Reset() {
+	*x = DoublePartitionsResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DoublePartitionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DoublePartitionsResponse) ProtoMessage() {}
+
+func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DoublePartitionsResponse.ProtoReflect.Descriptor instead.
+func (*DoublePartitionsResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+}
+
+func (x *DoublePartitionsResponse) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
+func (x *DoublePartitionsResponse) GetTarget() uint32 {
+	if x != nil {
+		return x.Target
+	}
+	return 0
+}
+
+func (x *DoublePartitionsResponse) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
+}
+
+func (x *DoublePartitionsResponse) GetDisks() []*SplitSpace {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
+func (x *DoublePartitionsResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+// SplitSpace compares the disk space that a doubling needs on a node with the space that the node has.
+type SplitSpace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Node is the node's name.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// NeededBytes is the estimated size of the node's largest replica.
+	NeededBytes uint64 `protobuf:"varint,2,opt,name=needed_bytes,json=neededBytes,proto3" json:"needed_bytes,omitempty"`
+	// AvailableBytes is the free space above the node's --disk-reserve. It is absent if the node cannot measure it.
+	AvailableBytes *uint64 `protobuf:"varint,3,opt,name=available_bytes,json=availableBytes,proto3,oneof" json:"available_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SplitSpace) Reset() {
+	*x = SplitSpace{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SplitSpace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SplitSpace) ProtoMessage() {}
+
+func (x *SplitSpace) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SplitSpace.ProtoReflect.Descriptor instead.
+func (*SplitSpace) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+}
+
+func (x *SplitSpace) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SplitSpace) GetNeededBytes() uint64 {
+	if x != nil {
+		return x.NeededBytes
+	}
+	return 0
+}
+
+func (x *SplitSpace) GetAvailableBytes() uint64 {
+	if x != nil && x.AvailableBytes != nil {
+		return *x.AvailableBytes
+	}
+	return 0
+}
+
+type StopDoublingRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopDoublingRequest) Reset() {
+	*x = StopDoublingRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopDoublingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopDoublingRequest) ProtoMessage() {}
+
+func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopDoublingRequest.ProtoReflect.Descriptor instead.
+func (*StopDoublingRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+}
+
+type StopDoublingResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Stopped is true if a doubling was running.
+	Stopped bool `protobuf:"varint,1,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// AutoTurnedOff is true if the automatic doubling was on.
+	AutoTurnedOff bool `protobuf:"varint,2,opt,name=auto_turned_off,json=autoTurnedOff,proto3" json:"auto_turned_off,omitempty"`
+	// Partitions is the current number of partitions. It may still rise by one.
+	Partitions    uint32 `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopDoublingResponse) Reset() {
+	*x = StopDoublingResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopDoublingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopDoublingResponse) ProtoMessage() {}
+
+func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopDoublingResponse.ProtoReflect.Descriptor instead.
+func (*StopDoublingResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+}
+
+func (x *StopDoublingResponse) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
+func (x *StopDoublingResponse) GetAutoTurnedOff() bool {
+	if x != nil {
+		return x.AutoTurnedOff
+	}
+	return false
+}
+
+func (x *StopDoublingResponse) GetPartitions() uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return 0
+}
+
+type SetAutoDoublingRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Max is the highest number of partitions to which the cluster may double by itself, at most 1,024. The value 0 turns the
+	// automatic doubling off. That does not stop a running doubling.
+	Max           uint32 `protobuf:"varint,1,opt,name=max,proto3" json:"max,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAutoDoublingRequest) Reset() {
+	*x = SetAutoDoublingRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAutoDoublingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAutoDoublingRequest) ProtoMessage() {}
+
+func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAutoDoublingRequest.ProtoReflect.Descriptor instead.
+func (*SetAutoDoublingRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+}
+
+func (x *SetAutoDoublingRequest) GetMax() uint32 {
+	if x != nil {
+		return x.Max
+	}
+	return 0
+}
+
+type SetAutoDoublingResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Warning is text for the operator, for example if the limit allows no further doubling.
+	Warning       string `protobuf:"bytes,1,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAutoDoublingResponse) Reset() {
+	*x = SetAutoDoublingResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAutoDoublingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAutoDoublingResponse) ProtoMessage() {}
+
+func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAutoDoublingResponse.ProtoReflect.Descriptor instead.
+func (*SetAutoDoublingResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+}
+
+func (x *SetAutoDoublingResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
 // UpdateSafety says whether any single node can be stopped now without interrupting a partition. It is derived from
 // DescribeClusterResponse, and appears only in the JSON form.
 type UpdateSafety struct {
@@ -13564,7 +14144,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13576,7 +14156,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13589,7 +14169,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -13624,7 +14204,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13636,7 +14216,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13649,7 +14229,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -13698,7 +14278,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13710,7 +14290,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13723,7 +14303,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -13752,7 +14332,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13764,7 +14344,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13777,7 +14357,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -13804,7 +14384,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13816,7 +14396,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13829,7 +14409,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -13849,7 +14429,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13861,7 +14441,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13874,7 +14454,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -13894,7 +14474,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13906,7 +14486,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13919,7 +14499,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -13959,7 +14539,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13971,7 +14551,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13984,7 +14564,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *Node) GetId() string {
@@ -14092,7 +14672,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14104,7 +14684,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14117,7 +14697,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -14153,7 +14733,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14165,7 +14745,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14178,7 +14758,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -14230,7 +14810,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14242,7 +14822,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14255,7 +14835,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -14324,7 +14904,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14336,7 +14916,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14349,7 +14929,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -14369,7 +14949,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14381,7 +14961,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14394,7 +14974,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -14421,7 +15001,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14433,7 +15013,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14446,7 +15026,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -14506,7 +15086,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14518,7 +15098,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14531,7 +15111,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -14614,7 +15194,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14626,7 +15206,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14639,7 +15219,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -14660,7 +15240,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14672,7 +15252,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14685,7 +15265,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -14712,7 +15292,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14724,7 +15304,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14737,7 +15317,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -14755,7 +15335,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14767,7 +15347,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14780,7 +15360,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 // GroupHead describes an exported raft group.
@@ -14806,7 +15386,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14818,7 +15398,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14831,7 +15411,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -14918,7 +15498,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14930,7 +15510,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14943,7 +15523,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -14982,7 +15562,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14994,7 +15574,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15007,7 +15587,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -15068,7 +15648,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15080,7 +15660,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15093,7 +15673,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Worker) GetGroup() string {
@@ -15222,7 +15802,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15234,7 +15814,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15247,7 +15827,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -15283,7 +15863,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15295,7 +15875,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15308,7 +15888,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -15355,7 +15935,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15367,7 +15947,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15380,7 +15960,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -15496,7 +16076,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15508,7 +16088,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15521,7 +16101,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *Limits) GetTier() string {
@@ -15590,7 +16170,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15602,7 +16182,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15615,7 +16195,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -15664,7 +16244,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15676,7 +16256,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15689,7 +16269,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -15744,7 +16324,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15756,7 +16336,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15769,7 +16349,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *Key) GetName() string {
@@ -15867,7 +16447,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15879,7 +16459,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15892,7 +16472,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -15950,7 +16530,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15962,7 +16542,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15975,7 +16555,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -16012,7 +16592,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16024,7 +16604,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16037,7 +16617,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -16078,7 +16658,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16090,7 +16670,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16103,7 +16683,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -16135,7 +16715,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16147,7 +16727,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16160,7 +16740,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -16209,7 +16789,7 @@ type RotateKeyResponse struct {
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16221,7 +16801,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16234,7 +16814,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -16268,7 +16848,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16280,7 +16860,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16293,7 +16873,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -16321,7 +16901,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16333,7 +16913,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16346,7 +16926,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -16378,7 +16958,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16390,7 +16970,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16403,7 +16983,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -16445,7 +17025,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16457,7 +17037,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16470,7 +17050,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -16523,7 +17103,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16535,7 +17115,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16548,7 +17128,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -16652,7 +17232,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16664,7 +17244,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16677,7 +17257,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -16697,7 +17277,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16709,7 +17289,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16722,7 +17302,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -16759,7 +17339,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16771,7 +17351,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16784,7 +17364,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -16847,7 +17427,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16859,7 +17439,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16872,7 +17452,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -16918,7 +17498,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16930,7 +17510,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16943,7 +17523,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -17042,7 +17622,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17054,7 +17634,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17067,7 +17647,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *CallSpec) GetName() string {
@@ -17145,7 +17725,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17157,7 +17737,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17170,7 +17750,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -17302,7 +17882,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17314,7 +17894,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17327,7 +17907,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -17449,7 +18029,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17461,7 +18041,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17474,7 +18054,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *JsonKey) GetName() string {
@@ -17562,7 +18142,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17574,7 +18154,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17587,7 +18167,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *Setting) GetHelp() string {
@@ -17692,7 +18272,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17704,7 +18284,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17717,7 +18297,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -17747,7 +18327,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17759,7 +18339,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17772,7 +18352,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -19055,7 +19635,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\vPercentiles\x12\x10\n" +
 	"\x03p50\x18\x01 \x01(\x01R\x03p50\x12\x10\n" +
 	"\x03p99\x18\x02 \x01(\x01R\x03p99\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xb4\x06\n" +
+	"\x16DescribeClusterRequest\"\xe9\x06\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x12\n" +
@@ -19078,7 +19658,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tnamespace\x18\f \x01(\tB\x06\xe2\xf3\x18\x02\b\x05R\tnamespace\x121\n" +
 	"\x05zones\x18\r \x03(\v2\x13.waystation.v1.ZoneB\x06\xe2\xf3\x18\x02\b\x03R\x05zones\x12/\n" +
 	"\x0fpreferred_zones\x18\x0e \x03(\tB\x06\xe2\xf3\x18\x02\b\x03R\x0epreferredZones\x12@\n" +
-	"\rzone_survival\x18\x0f \x01(\v2\x1b.waystation.v1.ZoneSurvivalR\fzoneSurvival:R\xd2\xf3\x18N\n" +
+	"\rzone_survival\x18\x0f \x01(\v2\x1b.waystation.v1.ZoneSurvivalR\fzoneSurvival\x123\n" +
+	"\bdoubling\x18\x10 \x01(\v2\x17.waystation.v1.DoublingR\bdoubling:R\xd2\xf3\x18N\n" +
 	"\x06update\x12.Update says whether a node may be stopped now.\x1a\fUpdateSafety:\x06events\"\x8d\x02\n" +
 	"\x04Zone\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -19104,7 +19685,55 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x10DrainZoneRequest\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x12\n" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x13\n" +
-	"\x11DrainZoneResponse\":\n" +
+	"\x11DrainZoneResponse\"\xa1\x02\n" +
+	"\bDoubling\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x01(\rR\n" +
+	"partitions\x12\x1e\n" +
+	"\x06target\x18\x03 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\x06target\x12!\n" +
+	"\bauto_max\x18\x04 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\aautoMax\x12)\n" +
+	"\tsplitting\x18\x05 \x01(\rB\x06\xe2\xf3\x18\x02\b\x02H\x00R\tsplitting\x88\x01\x01\x12'\n" +
+	"\vwaiting_for\x18\x06 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"waitingFor\x12:\n" +
+	"\x05nodes\x18\a \x03(\v2\x1c.waystation.v1.SplitProgressB\x06\xe2\xf3\x18\x02\b\x03R\x05nodesB\f\n" +
+	"\n" +
+	"_splitting\"\x9f\x01\n" +
+	"\rSplitProgress\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12!\n" +
+	"\fcopied_bytes\x18\x03 \x01(\x04R\vcopiedBytes\x12\x1f\n" +
+	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
+	"totalBytes\x12 \n" +
+	"\aproblem\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\aproblem\"J\n" +
+	"\x17DoublePartitionsRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\rR\x06target\"\xc7\x01\n" +
+	"\x18DoublePartitionsResponse\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x01 \x01(\rR\n" +
+	"partitions\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\rR\x06target\x12\x18\n" +
+	"\astarted\x18\x03 \x01(\bR\astarted\x127\n" +
+	"\x05disks\x18\x04 \x03(\v2\x19.waystation.v1.SplitSpaceB\x06\xe2\xf3\x18\x02\b\x03R\x05disks\x12 \n" +
+	"\awarning\x18\x05 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning\"\x8d\x01\n" +
+	"\n" +
+	"SplitSpace\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
+	"\fneeded_bytes\x18\x02 \x01(\x04R\vneededBytes\x124\n" +
+	"\x0favailable_bytes\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x02H\x00R\x0eavailableBytes\x88\x01\x01B\x12\n" +
+	"\x10_available_bytes\"\x15\n" +
+	"\x13StopDoublingRequest\"x\n" +
+	"\x14StopDoublingResponse\x12\x18\n" +
+	"\astopped\x18\x01 \x01(\bR\astopped\x12&\n" +
+	"\x0fauto_turned_off\x18\x02 \x01(\bR\rautoTurnedOff\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x03 \x01(\rR\n" +
+	"partitions\"*\n" +
+	"\x16SetAutoDoublingRequest\x12\x10\n" +
+	"\x03max\x18\x01 \x01(\rR\x03max\";\n" +
+	"\x17SetAutoDoublingResponse\x12 \n" +
+	"\awarning\x18\x01 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awarning\":\n" +
 	"\fUpdateSafety\x12\x12\n" +
 	"\x04safe\x18\x01 \x01(\bR\x04safe\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x8f\x01\n" +
@@ -19552,7 +20181,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\xb1u\n" +
+	"\aRELEASE\x10\x042\x89y\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -19712,7 +20341,16 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x15POST /v1/zones/prefer\x12\x88\x01\n" +
 	"\tDrainZone\x12\x1f.waystation.v1.DrainZoneRequest\x1a .waystation.v1.DrainZoneResponse\"8\xca\xf3\x184\x12\vzones drain\x1a\x01\x05\"\x03\x01\x03\n" +
 	"2\x1d\n" +
-	"\x1bPOST /v1/zones/{zone}/drain\x12p\n" +
+	"\x1bPOST /v1/zones/{zone}/drain\x12\xa2\x01\n" +
+	"\x10DoublePartitions\x12&.waystation.v1.DoublePartitionsRequest\x1a'.waystation.v1.DoublePartitionsResponse\"=\xca\xf3\x189\x12\x11partitions double\x1a\x01\x05\"\x03\x01\x03\n" +
+	"2\x1c\n" +
+	"\x1aPOST /v1/partitions/double\x12\x92\x01\n" +
+	"\fStopDoubling\x12\".waystation.v1.StopDoublingRequest\x1a#.waystation.v1.StopDoublingResponse\"9\xca\xf3\x185\x12\x0fpartitions stop\x1a\x01\x05\"\x03\x01\x03\n" +
+	"2\x1a\n" +
+	"\x18POST /v1/partitions/stop\x12\x9b\x01\n" +
+	"\x0fSetAutoDoubling\x12%.waystation.v1.SetAutoDoublingRequest\x1a&.waystation.v1.SetAutoDoublingResponse\"9\xca\xf3\x185\x12\x0fpartitions auto\x1a\x01\x05\"\x03\x01\x03\n" +
+	"2\x1a\n" +
+	"\x18POST /v1/partitions/auto\x12p\n" +
 	"\rVerifyCluster\x12#.waystation.v1.VerifyClusterRequest\x1a$.waystation.v1.VerifyClusterResponse\"\x14\xca\xf3\x18\x10\x12\x06verify\x1a\x01\x05\"\x03\x01\x06\n" +
 	"\x12m\n" +
 	"\vExportGroup\x12!.waystation.v1.ExportGroupRequest\x1a\".waystation.v1.ExportGroupResponse\"\x15\xca\xf3\x18\x11\x12\x06backup\x1a\x01\x03\"\x04\x01\x04\x06\n" +
@@ -19796,7 +20434,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 234)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 243)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -19979,89 +20617,98 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*PreferZonesResponse)(nil),           // 178: waystation.v1.PreferZonesResponse
 	(*DrainZoneRequest)(nil),              // 179: waystation.v1.DrainZoneRequest
 	(*DrainZoneResponse)(nil),             // 180: waystation.v1.DrainZoneResponse
-	(*UpdateSafety)(nil),                  // 181: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 182: waystation.v1.Event
-	(*Operation)(nil),                     // 183: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 184: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 185: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 186: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 187: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 188: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 189: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 190: waystation.v1.Addresses
-	(*Partition)(nil),                     // 191: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 192: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 193: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 194: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 195: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 196: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 197: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 198: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 199: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 200: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 201: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 202: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 203: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 204: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 205: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 206: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 207: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 208: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 209: waystation.v1.Grant
-	(*Key)(nil),                           // 210: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 211: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 212: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 213: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 214: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 215: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 216: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 217: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 218: waystation.v1.RevokeKeyResponse
-	(*ListKeysRequest)(nil),               // 219: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 220: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 221: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 222: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 223: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 224: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 225: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 226: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 227: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 228: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 229: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 230: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 231: waystation.v1.Setting
-	nil,                                   // 232: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 233: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 234: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 235: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 236: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 237: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 238: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 239: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 240: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 241: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 242: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 243: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 244: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 245: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 246: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 247: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 248: google.protobuf.FieldOptions
+	(*Doubling)(nil),                      // 181: waystation.v1.Doubling
+	(*SplitProgress)(nil),                 // 182: waystation.v1.SplitProgress
+	(*DoublePartitionsRequest)(nil),       // 183: waystation.v1.DoublePartitionsRequest
+	(*DoublePartitionsResponse)(nil),      // 184: waystation.v1.DoublePartitionsResponse
+	(*SplitSpace)(nil),                    // 185: waystation.v1.SplitSpace
+	(*StopDoublingRequest)(nil),           // 186: waystation.v1.StopDoublingRequest
+	(*StopDoublingResponse)(nil),          // 187: waystation.v1.StopDoublingResponse
+	(*SetAutoDoublingRequest)(nil),        // 188: waystation.v1.SetAutoDoublingRequest
+	(*SetAutoDoublingResponse)(nil),       // 189: waystation.v1.SetAutoDoublingResponse
+	(*UpdateSafety)(nil),                  // 190: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 191: waystation.v1.Event
+	(*Operation)(nil),                     // 192: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 193: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 194: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 195: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 196: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 197: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 198: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 199: waystation.v1.Addresses
+	(*Partition)(nil),                     // 200: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 201: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 202: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 203: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 204: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 205: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 206: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 207: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 208: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 209: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 210: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 211: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 212: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 213: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 214: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 215: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 216: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 217: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 218: waystation.v1.Grant
+	(*Key)(nil),                           // 219: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 220: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 221: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 222: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 223: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 224: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 225: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 226: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 227: waystation.v1.RevokeKeyResponse
+	(*ListKeysRequest)(nil),               // 228: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 229: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 230: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 231: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 232: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 233: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 234: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 235: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 236: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 237: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 238: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 239: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 240: waystation.v1.Setting
+	nil,                                   // 241: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 242: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 243: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 244: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 245: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 246: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 247: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 248: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 249: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 250: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 251: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 252: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 253: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 254: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 255: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 256: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 257: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	232, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	241, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	243, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	243, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	244, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	252, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	252, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	253, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
 	10,  // 7: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
 	11,  // 8: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
 	10,  // 9: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
 	20,  // 10: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
 	17,  // 11: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	208, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	217, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
 	18,  // 13: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
 	19,  // 14: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
 	11,  // 15: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
@@ -20070,18 +20717,18 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	25,  // 18: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
 	27,  // 19: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
 	27,  // 20: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	233, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	242, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
 	24,  // 22: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
 	26,  // 23: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
 	28,  // 24: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
 	10,  // 25: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	244, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	244, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	234, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	253, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	253, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	243, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
 	2,   // 29: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
 	10,  // 30: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
 	12,  // 31: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	244, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	253, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
 	12,  // 33: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
 	24,  // 34: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
 	25,  // 35: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
@@ -20092,101 +20739,101 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	11,  // 40: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
 	39,  // 41: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
 	39,  // 42: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	244, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	253, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
 	39,  // 44: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
 	50,  // 45: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
 	51,  // 46: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
 	49,  // 47: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
 	10,  // 48: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	244, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	253, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
 	81,  // 50: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
 	54,  // 51: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	244, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	253, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
 	0,   // 53: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	244, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	244, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	253, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	253, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
 	57,  // 56: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
 	60,  // 57: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	244, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	253, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
 	50,  // 59: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
 	71,  // 60: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
 	73,  // 61: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	244, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	244, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	253, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	253, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
 	72,  // 64: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	244, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	244, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	244, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	244, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	253, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	253, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	253, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	253, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	80,  // 69: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	244, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	244, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	253, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	253, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
 	78,  // 72: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	244, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	244, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	244, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	244, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	253, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	253, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	253, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	253, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
 	81,  // 77: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
 	10,  // 78: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	244, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	244, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	244, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	253, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	253, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	253, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 82: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	244, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	244, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	253, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	253, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
 	79,  // 85: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	243, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	243, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	243, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	243, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	243, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	235, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	243, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	243, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	243, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	243, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	236, // 96: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	237, // 97: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	238, // 98: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	239, // 99: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	252, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	252, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	252, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	252, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	252, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	244, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	252, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	252, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	252, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	252, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	245, // 96: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	246, // 97: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	247, // 98: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	248, // 99: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
 	86,  // 100: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
 	88,  // 101: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
 	89,  // 102: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	244, // 103: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	244, // 104: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	243, // 105: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	253, // 103: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	253, // 104: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	252, // 105: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
 	90,  // 106: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
 	91,  // 107: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
 	90,  // 108: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
 	87,  // 109: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
 	94,  // 110: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
 	95,  // 111: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	244, // 112: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	244, // 113: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	253, // 112: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	253, // 113: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
 	86,  // 114: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	87,  // 115: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
 	86,  // 116: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
 	87,  // 117: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
 	100, // 118: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	244, // 119: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	253, // 119: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
 	87,  // 120: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
 	109, // 121: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
 	110, // 122: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	244, // 123: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	243, // 124: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
-	244, // 125: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	243, // 126: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	244, // 127: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	243, // 128: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	253, // 123: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	252, // 124: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	253, // 125: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	252, // 126: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	253, // 127: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	252, // 128: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
 	121, // 129: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	244, // 130: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	253, // 130: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
 	124, // 131: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	244, // 132: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	253, // 132: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
 	72,  // 133: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	243, // 134: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	243, // 135: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	243, // 136: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	207, // 137: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	252, // 134: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	252, // 135: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	252, // 136: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	216, // 137: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
 	129, // 138: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
 	129, // 139: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
 	130, // 140: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
@@ -20197,8 +20844,8 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	130, // 145: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
 	10,  // 146: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
 	141, // 147: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	244, // 148: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	244, // 149: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	253, // 148: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	253, // 149: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
 	141, // 150: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
 	142, // 151: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
 	141, // 152: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
@@ -20219,234 +20866,243 @@ var file_waystation_v1_waystation_proto_depIdxs = []int32{
 	141, // 167: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
 	151, // 168: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
 	167, // 169: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	244, // 170: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	244, // 171: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	244, // 172: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	253, // 170: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	253, // 171: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	253, // 172: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
 	170, // 173: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	244, // 174: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	244, // 175: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	244, // 176: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	253, // 174: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	253, // 175: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	253, // 176: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
 	171, // 177: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
 	171, // 178: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	188, // 179: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	191, // 180: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	183, // 181: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	182, // 182: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	197, // 179: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	200, // 180: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	192, // 181: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	191, // 182: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
 	174, // 183: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
 	176, // 184: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	175, // 185: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	244, // 186: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	244, // 187: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	190, // 188: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	189, // 189: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	194, // 190: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	195, // 191: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	200, // 192: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	244, // 193: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	203, // 194: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	240, // 195: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	244, // 196: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	244, // 197: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	206, // 198: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	244, // 199: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	243, // 200: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	209, // 201: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	207, // 202: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	244, // 203: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	244, // 204: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	244, // 205: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	244, // 206: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	244, // 207: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	209, // 208: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	207, // 209: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	243, // 210: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	210, // 211: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	207, // 212: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	243, // 213: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	210, // 214: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	243, // 215: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	243, // 216: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	210, // 217: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	210, // 218: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	210, // 219: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	244, // 220: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	244, // 221: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	244, // 222: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	244, // 223: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	226, // 224: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	244, // 225: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	244, // 226: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 227: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 228: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	228, // 229: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 230: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	242, // 231: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 232: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	241, // 233: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 234: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 235: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 236: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	243, // 237: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	245, // 238: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	246, // 239: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	247, // 240: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	247, // 241: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	248, // 242: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	248, // 243: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	227, // 244: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	227, // 245: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	230, // 246: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	229, // 247: waystation.v1.json:type_name -> waystation.v1.JsonField
-	231, // 248: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 249: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 250: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 251: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 252: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 253: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 254: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 255: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 256: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 257: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 258: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 259: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 260: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 261: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 262: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 263: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 264: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 265: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 266: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 267: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	74,  // 268: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	76,  // 269: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	82,  // 270: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	84,  // 271: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	96,  // 272: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	98,  // 273: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	101, // 274: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	103, // 275: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	92,  // 276: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	107, // 277: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	111, // 278: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	105, // 279: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	113, // 280: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	115, // 281: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	117, // 282: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	119, // 283: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	122, // 284: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	125, // 285: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	127, // 286: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	131, // 287: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	133, // 288: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	135, // 289: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	137, // 290: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	139, // 291: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	143, // 292: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	145, // 293: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	147, // 294: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	149, // 295: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	153, // 296: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	155, // 297: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	157, // 298: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	159, // 299: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	161, // 300: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	163, // 301: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	201, // 302: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	204, // 303: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	165, // 304: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	168, // 305: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	172, // 306: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	184, // 307: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	186, // 308: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	177, // 309: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	179, // 310: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	192, // 311: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	196, // 312: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	198, // 313: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	211, // 314: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	213, // 315: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	215, // 316: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	217, // 317: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	219, // 318: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	222, // 319: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	224, // 320: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 321: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 322: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 323: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 324: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 325: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 326: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 327: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 328: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 329: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 330: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 331: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 332: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 333: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 334: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 335: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 336: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 337: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 338: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 339: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	75,  // 340: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	77,  // 341: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	83,  // 342: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	85,  // 343: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	97,  // 344: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	99,  // 345: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	102, // 346: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	104, // 347: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	93,  // 348: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	108, // 349: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	112, // 350: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	106, // 351: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	114, // 352: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	116, // 353: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	118, // 354: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	120, // 355: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	123, // 356: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	126, // 357: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	128, // 358: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	132, // 359: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	134, // 360: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	136, // 361: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	138, // 362: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	140, // 363: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	144, // 364: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	146, // 365: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	148, // 366: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	150, // 367: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	154, // 368: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	156, // 369: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	158, // 370: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	160, // 371: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	162, // 372: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	164, // 373: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	202, // 374: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	205, // 375: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	166, // 376: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	169, // 377: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	173, // 378: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	185, // 379: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	187, // 380: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	178, // 381: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	180, // 382: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	193, // 383: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	197, // 384: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	199, // 385: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	212, // 386: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	214, // 387: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	216, // 388: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	218, // 389: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	220, // 390: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	223, // 391: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	225, // 392: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	321, // [321:393] is the sub-list for method output_type
-	249, // [249:321] is the sub-list for method input_type
-	244, // [244:249] is the sub-list for extension type_name
-	238, // [238:244] is the sub-list for extension extendee
-	0,   // [0:238] is the sub-list for field type_name
+	181, // 185: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
+	175, // 186: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	182, // 187: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
+	185, // 188: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
+	253, // 189: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	253, // 190: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	199, // 191: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	198, // 192: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	203, // 193: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	204, // 194: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	209, // 195: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	253, // 196: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	212, // 197: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	249, // 198: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	253, // 199: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	253, // 200: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	215, // 201: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	253, // 202: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	252, // 203: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	218, // 204: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	216, // 205: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	253, // 206: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	253, // 207: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	253, // 208: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	253, // 209: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	253, // 210: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	218, // 211: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	216, // 212: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	252, // 213: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	219, // 214: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	216, // 215: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	252, // 216: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	219, // 217: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	252, // 218: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	252, // 219: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	219, // 220: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	219, // 221: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	219, // 222: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	253, // 223: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	253, // 224: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	253, // 225: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	253, // 226: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	235, // 227: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	253, // 228: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	253, // 229: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 230: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 231: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	237, // 232: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 233: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	251, // 234: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 235: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	250, // 236: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 237: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 238: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 239: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	252, // 240: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	254, // 241: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	255, // 242: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	256, // 243: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	256, // 244: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	257, // 245: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	257, // 246: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	236, // 247: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	236, // 248: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	239, // 249: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	238, // 250: waystation.v1.json:type_name -> waystation.v1.JsonField
+	240, // 251: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 252: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 253: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 254: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 255: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 256: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 257: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 258: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 259: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 260: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 261: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 262: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 263: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 264: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 265: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 266: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 267: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 268: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 269: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 270: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	74,  // 271: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	76,  // 272: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	82,  // 273: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	84,  // 274: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	96,  // 275: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	98,  // 276: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	101, // 277: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	103, // 278: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	92,  // 279: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	107, // 280: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	111, // 281: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	105, // 282: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	113, // 283: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	115, // 284: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	117, // 285: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	119, // 286: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	122, // 287: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	125, // 288: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	127, // 289: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	131, // 290: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	133, // 291: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	135, // 292: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	137, // 293: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	139, // 294: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	143, // 295: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	145, // 296: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	147, // 297: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	149, // 298: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	153, // 299: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	155, // 300: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	157, // 301: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	159, // 302: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	161, // 303: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	163, // 304: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	210, // 305: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	213, // 306: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	165, // 307: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	168, // 308: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	172, // 309: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	193, // 310: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	195, // 311: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	177, // 312: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	179, // 313: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	183, // 314: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	186, // 315: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	188, // 316: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	201, // 317: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	205, // 318: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	207, // 319: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	220, // 320: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	222, // 321: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	224, // 322: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	226, // 323: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	228, // 324: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	231, // 325: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	233, // 326: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 327: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 328: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 329: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 330: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 331: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 332: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 333: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 334: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 335: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 336: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 337: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 338: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 339: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 340: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 341: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 342: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 343: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 344: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 345: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	75,  // 346: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	77,  // 347: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	83,  // 348: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	85,  // 349: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	97,  // 350: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	99,  // 351: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	102, // 352: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	104, // 353: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	93,  // 354: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	108, // 355: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	112, // 356: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	106, // 357: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	114, // 358: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	116, // 359: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	118, // 360: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	120, // 361: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	123, // 362: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	126, // 363: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	128, // 364: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	132, // 365: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	134, // 366: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	136, // 367: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	138, // 368: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	140, // 369: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	144, // 370: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	146, // 371: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	148, // 372: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	150, // 373: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	154, // 374: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	156, // 375: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	158, // 376: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	160, // 377: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	162, // 378: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	164, // 379: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	211, // 380: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	214, // 381: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	166, // 382: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	169, // 383: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	173, // 384: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	194, // 385: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	196, // 386: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	178, // 387: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	180, // 388: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	184, // 389: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	187, // 390: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	189, // 391: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	202, // 392: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	206, // 393: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	208, // 394: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	221, // 395: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	223, // 396: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	225, // 397: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	227, // 398: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	229, // 399: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	232, // 400: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	234, // 401: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	327, // [327:402] is the sub-list for method output_type
+	252, // [252:327] is the sub-list for method input_type
+	247, // [247:252] is the sub-list for extension type_name
+	241, // [241:247] is the sub-list for extension extendee
+	0,   // [0:241] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -20470,17 +21126,19 @@ func file_waystation_v1_waystation_proto_init() {
 		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
 	file_waystation_v1_waystation_proto_msgTypes[161].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[179].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[197].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[198].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[222].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[172].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[176].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[188].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[206].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[207].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[231].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   234,
+			NumMessages:   243,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

@@ -84,6 +84,9 @@ const (
 	Waystation_RemoveNode_FullMethodName            = "/waystation.v1.Waystation/RemoveNode"
 	Waystation_PreferZones_FullMethodName           = "/waystation.v1.Waystation/PreferZones"
 	Waystation_DrainZone_FullMethodName             = "/waystation.v1.Waystation/DrainZone"
+	Waystation_DoublePartitions_FullMethodName      = "/waystation.v1.Waystation/DoublePartitions"
+	Waystation_StopDoubling_FullMethodName          = "/waystation.v1.Waystation/StopDoubling"
+	Waystation_SetAutoDoubling_FullMethodName       = "/waystation.v1.Waystation/SetAutoDoubling"
 	Waystation_VerifyCluster_FullMethodName         = "/waystation.v1.Waystation/VerifyCluster"
 	Waystation_ExportGroup_FullMethodName           = "/waystation.v1.Waystation/ExportGroup"
 	Waystation_RecordBackup_FullMethodName          = "/waystation.v1.Waystation/RecordBackup"
@@ -273,6 +276,15 @@ type WaystationClient interface {
 	// DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The call returns
 	// once the request is recorded, before the leaders have moved.
 	DrainZone(ctx context.Context, in *DrainZoneRequest, opts ...grpc.CallOption) (*DrainZoneResponse, error)
+	// DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It returns once the
+	// request is recorded. DescribeCluster shows the progress. During a doubling, the call changes nothing. After StopDoubling,
+	// it continues the interrupted doubling.
+	DoublePartitions(ctx context.Context, in *DoublePartitionsRequest, opts ...grpc.CallOption) (*DoublePartitionsResponse, error)
+	// StopDoubling stops a doubling between two partitions, and turns the automatic doubling off. A partition that has already
+	// switched to its halves is still completed.
+	StopDoubling(ctx context.Context, in *StopDoublingRequest, opts ...grpc.CallOption) (*StopDoublingResponse, error)
+	// SetAutoDoubling lets the cluster double its partitions by itself whenever it has more nodes than partitions, up to a limit.
+	SetAutoDoubling(ctx context.Context, in *SetAutoDoublingRequest, opts ...grpc.CallOption) (*SetAutoDoublingResponse, error)
 	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
 	// replica read back all its payloads.
 	VerifyCluster(ctx context.Context, in *VerifyClusterRequest, opts ...grpc.CallOption) (*VerifyClusterResponse, error)
@@ -933,6 +945,36 @@ func (c *waystationClient) DrainZone(ctx context.Context, in *DrainZoneRequest, 
 	return out, nil
 }
 
+func (c *waystationClient) DoublePartitions(ctx context.Context, in *DoublePartitionsRequest, opts ...grpc.CallOption) (*DoublePartitionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DoublePartitionsResponse)
+	err := c.cc.Invoke(ctx, Waystation_DoublePartitions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) StopDoubling(ctx context.Context, in *StopDoublingRequest, opts ...grpc.CallOption) (*StopDoublingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StopDoublingResponse)
+	err := c.cc.Invoke(ctx, Waystation_StopDoubling_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) SetAutoDoubling(ctx context.Context, in *SetAutoDoublingRequest, opts ...grpc.CallOption) (*SetAutoDoublingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetAutoDoublingResponse)
+	err := c.cc.Invoke(ctx, Waystation_SetAutoDoubling_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waystationClient) VerifyCluster(ctx context.Context, in *VerifyClusterRequest, opts ...grpc.CallOption) (*VerifyClusterResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VerifyClusterResponse)
@@ -1219,6 +1261,15 @@ type WaystationServer interface {
 	// DrainZone moves all leaderships out of a zone, or cancels such a drain. The zone keeps its replicas. The call returns
 	// once the request is recorded, before the leaders have moved.
 	DrainZone(context.Context, *DrainZoneRequest) (*DrainZoneResponse, error)
+	// DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It returns once the
+	// request is recorded. DescribeCluster shows the progress. During a doubling, the call changes nothing. After StopDoubling,
+	// it continues the interrupted doubling.
+	DoublePartitions(context.Context, *DoublePartitionsRequest) (*DoublePartitionsResponse, error)
+	// StopDoubling stops a doubling between two partitions, and turns the automatic doubling off. A partition that has already
+	// switched to its halves is still completed.
+	StopDoubling(context.Context, *StopDoublingRequest) (*StopDoublingResponse, error)
+	// SetAutoDoubling lets the cluster double its partitions by itself whenever it has more nodes than partitions, up to a limit.
+	SetAutoDoubling(context.Context, *SetAutoDoublingRequest) (*SetAutoDoublingResponse, error)
 	// VerifyCluster compares the replicas of each raft group at one applied index, and makes each
 	// replica read back all its payloads.
 	VerifyCluster(context.Context, *VerifyClusterRequest) (*VerifyClusterResponse, error)
@@ -1438,6 +1489,15 @@ func (UnimplementedWaystationServer) PreferZones(context.Context, *PreferZonesRe
 }
 func (UnimplementedWaystationServer) DrainZone(context.Context, *DrainZoneRequest) (*DrainZoneResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DrainZone not implemented")
+}
+func (UnimplementedWaystationServer) DoublePartitions(context.Context, *DoublePartitionsRequest) (*DoublePartitionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DoublePartitions not implemented")
+}
+func (UnimplementedWaystationServer) StopDoubling(context.Context, *StopDoublingRequest) (*StopDoublingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StopDoubling not implemented")
+}
+func (UnimplementedWaystationServer) SetAutoDoubling(context.Context, *SetAutoDoublingRequest) (*SetAutoDoublingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetAutoDoubling not implemented")
 }
 func (UnimplementedWaystationServer) VerifyCluster(context.Context, *VerifyClusterRequest) (*VerifyClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method VerifyCluster not implemented")
@@ -2584,6 +2644,60 @@ func _Waystation_DrainZone_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waystation_DoublePartitions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DoublePartitionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).DoublePartitions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_DoublePartitions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).DoublePartitions(ctx, req.(*DoublePartitionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_StopDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StopDoublingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).StopDoubling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_StopDoubling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).StopDoubling(ctx, req.(*StopDoublingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_SetAutoDoubling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetAutoDoublingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).SetAutoDoubling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_SetAutoDoubling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).SetAutoDoubling(ctx, req.(*SetAutoDoublingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waystation_VerifyCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VerifyClusterRequest)
 	if err := dec(in); err != nil {
@@ -3003,6 +3117,18 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DrainZone",
 			Handler:    _Waystation_DrainZone_Handler,
+		},
+		{
+			MethodName: "DoublePartitions",
+			Handler:    _Waystation_DoublePartitions_Handler,
+		},
+		{
+			MethodName: "StopDoubling",
+			Handler:    _Waystation_StopDoubling_Handler,
+		},
+		{
+			MethodName: "SetAutoDoubling",
+			Handler:    _Waystation_SetAutoDoubling_Handler,
 		},
 		{
 			MethodName: "VerifyCluster",

@@ -19,6 +19,7 @@ import (
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/partition"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
@@ -55,6 +56,7 @@ type Config struct {
 	Member *member.Member
 	Engine *cluster.Engine
 	Relay  *actors.Relay
+	State  *storage.State
 	Copies *copies.Copies
 	Census *census.Census
 	Gate   *access.Gate
@@ -69,6 +71,10 @@ type Config struct {
 	Problem func() string
 	// MachineFindings returns the current problems of this node's machine, such as its disk and clock.
 	MachineFindings func() []*waystationv1.Finding
+	// DiskHeadroom returns the free bytes above the disk reserve, and whether the free space can be measured.
+	DiskHeadroom func() (bytes int64, known bool)
+	// SplitProgress is split.Splitter.Ask.
+	SplitProgress func(context.Context, peers.Nodes) map[identity.NodeID]*peerv1.DescribeSplitResponse
 	// MarkFolder records a feature level in the data folder, so that a version that does not support the level refuses to open the folder.
 	MarkFolder func(level uint32) error
 	// Unsearched lists this node's folders that may hold packets, and that an erase leaves alone.

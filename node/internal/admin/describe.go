@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -25,7 +26,11 @@ import (
 // Describe implements api.Cluster: it asks every node.
 func (a *Admin) Describe(ctx context.Context) *waystationv1.DescribeClusterResponse {
 	view := a.Meta.View()
+	var splitters splitAnswers
+	var asking sync.WaitGroup
+	asking.Go(func() { splitters = a.askSplitters(ctx, view) })
 	reports := a.Member.ReportsWithEvents(ctx)
+	asking.Wait()
 	out := &waystationv1.DescribeClusterResponse{ClusterId: view.Cluster.ID.String(), Name: view.Cluster.Name}
 	out.HashSeed = partition.Seed(view.Cluster.HashSeed, namespace.FromContext(ctx).ID)
 	out.FeatureLevel, out.SupportedFeatureLevel = view.Cluster.FeatureLevel, supportedLevel(view)
@@ -51,6 +56,7 @@ func (a *Admin) Describe(ctx context.Context) *waystationv1.DescribeClusterRespo
 	out.Events = mergeEvents(reports)
 	out.Moving = describeRaftGroup(0, meta.MetaGroup, view, reports, nil).GetMoving()
 	out.Partitions = describePartitions(a.Relay.Layout(), view, reports, nodes)
+	out.Doubling = a.describeDoubling(view, splitters, reports)
 	if out.PreferredZones = view.Zones().Preferred; len(zones.Names(view.Members())) > 0 {
 		s := zones.NewSurvey(view, reports, a.Settings.Replication)
 		out.Zones, out.ZoneSurvival = s.Zones(), s.Verdict()

@@ -84,6 +84,9 @@ func changesOfAnOperator() []auditedChange {
 		{"RequireKeys", `{}`, "", "", `{}`, "ok"},
 		{"RecordBackup", `{"started_at":"2026-01-01T00:00:00Z"}`, "", "", `{"started_at":"2026-01-01T00:00:00Z"}`, "ok"},
 		{"PreferZones", `{"zones":["a","b"]}`, "POST /v1/zones/prefer", `{"zones":["a","b"]}`, `{"zones":["a","b"]}`, "ok"},
+		{"DoublePartitions", `{"target":1}`, "POST /v1/partitions/double", `{"target":1}`, `{"target":1}`, "ok"},
+		{"SetAutoDoubling", `{"max":1}`, "POST /v1/partitions/auto", `{"max":1}`, `{"max":1}`, "ok"},
+		{"StopDoubling", `{}`, "POST /v1/partitions/stop", `{}`, `{}`, "ok"},
 		{"UpgradeCluster", `{}`, "", "", `{}`, "ok"},
 	}
 }

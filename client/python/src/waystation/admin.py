@@ -1698,6 +1698,8 @@ class DescribeClusterResponse(TypedDict):
     """PreferredZones are as in PreferZonesRequest."""
     zone_survival: NotRequired[ZoneSurvival]
     """ZoneSurvival is absent if no node has a zone."""
+    doubling: NotRequired[Doubling]
+    """Doubling is absent unless a doubling is running or was stopped halfway, or the automatic doubling is on."""
 
 
 class Node(TypedDict):
@@ -1821,6 +1823,37 @@ class ZoneSurvival(TypedDict):
     """Reason is text for the operator. It names the zones whose loss would stop the cluster, and the remedy."""
 
 
+class Doubling(TypedDict):
+    """Doubling describes the growth of the number of partitions."""
+    state: str
+    """State is one of running, stopped, idle. A stopped doubling has split only some of the partitions."""
+    partitions: int
+    """Partitions is the current number of partitions."""
+    target: NotRequired[int]
+    """Target is the number at the end of the running or stopped doubling. It is 0 in the state idle."""
+    auto_max: NotRequired[int]
+    """AutoMax is as max in SetAutoDoublingRequest."""
+    splitting: NotRequired[int]
+    """Splitting is the id of the partition that is being split, as in DescribeClusterResponse.partitions."""
+    waiting_for: NotRequired[str]
+    """WaitingFor is text for the operator. It says what the split needs for its next step."""
+    nodes: NotRequired[list[SplitProgress]]
+    """Nodes are the nodes that work on the split, sorted by name."""
+
+
+class SplitProgress(TypedDict):
+    """SplitProgress says how far one node has copied a partition into its two halves."""
+    node: str
+    """Node is the node's name."""
+    state: str
+    """State is one of waiting, copying, ready, blocked, down."""
+    copied_bytes: int
+    total_bytes: int
+    """TotalBytes is an estimate until the copy is complete."""
+    problem: NotRequired[str]
+    """Problem says why the node is blocked. The node keeps trying."""
+
+
 class DrainNodeResponse(TypedDict):
     """An object of the API."""
     warning: NotRequired[str]
@@ -1841,6 +1874,47 @@ class PreferZonesResponse(TypedDict):
 
 class DrainZoneResponse(TypedDict):
     """An object of the API."""
+
+
+class DoublePartitionsResponse(TypedDict):
+    """An object of the API."""
+    partitions: int
+    """Partitions is the current number of partitions, and target is the number after the doubling."""
+    target: int
+    started: bool
+    """Started is true if this call has started the doubling, or would have without dry_run. It is false if the
+    doubling was already running or complete."""
+    disks: NotRequired[list[SplitSpace]]
+    """Disks has the result of the check for each node, sorted by name. It is empty unless started is true."""
+    warning: NotRequired[str]
+    """Warning is text for the operator. A dry run sets it if the doubling would raise the feature level."""
+
+
+class SplitSpace(TypedDict):
+    """SplitSpace compares the disk space that a doubling needs on a node with the space that the node has."""
+    node: str
+    """Node is the node's name."""
+    needed_bytes: int
+    """NeededBytes is the estimated size of the node's largest replica."""
+    available_bytes: NotRequired[int]
+    """AvailableBytes is the free space above the node's --disk-reserve. It is absent if the node cannot measure
+    it."""
+
+
+class StopDoublingResponse(TypedDict):
+    """An object of the API."""
+    stopped: bool
+    """Stopped is true if a doubling was running."""
+    auto_turned_off: bool
+    """AutoTurnedOff is true if the automatic doubling was on."""
+    partitions: int
+    """Partitions is the current number of partitions. It may still rise by one."""
+
+
+class SetAutoDoublingResponse(TypedDict):
+    """An object of the API."""
+    warning: NotRequired[str]
+    """Warning is text for the operator, for example if the limit allows no further doubling."""
 
 
 class CreateKeyResponse(TypedDict):
@@ -3112,6 +3186,47 @@ class Admin:
         request = Request("POST", "/v1/zones/{}/drain", (zone,), {}, {"undo": undo}, "DrainZoneRequest", "DrainZoneResponse", False, False)
         return cast(DrainZoneResponse, self._send(request))
 
+    def double_partitions(
+        self,
+        *,
+        dry_run: bool | None = None,
+        target: int | None = None,
+    ) -> DoublePartitionsResponse:
+        """DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
+        returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
+        changes nothing. After StopDoubling, it continues the interrupted doubling.
+
+        dry_run: DryRun makes all checks, and changes nothing.
+        target: Target is the number of partitions that the caller expects afterwards, or 0 for the next
+            doubling. If the cluster already has that many, the call changes nothing. So a request with a
+            target can be repeated even after the doubling has ended.
+        """
+        request = Request("POST", "/v1/partitions/double", (), {}, {"dry_run": dry_run, "target": target}, "DoublePartitionsRequest", "DoublePartitionsResponse", False, False)
+        return cast(DoublePartitionsResponse, self._send(request))
+
+    def stop_doubling(
+        self,
+    ) -> StopDoublingResponse:
+        """StopDoubling stops a doubling between two partitions, and turns the automatic doubling off. A
+        partition that has already switched to its halves is still completed.
+        """
+        request = Request("POST", "/v1/partitions/stop", (), {}, None, "StopDoublingRequest", "StopDoublingResponse", False, False)
+        return cast(StopDoublingResponse, self._send(request))
+
+    def set_auto_doubling(
+        self,
+        *,
+        max: int | None = None,
+    ) -> SetAutoDoublingResponse:
+        """SetAutoDoubling lets the cluster double its partitions by itself whenever it has more nodes than
+        partitions, up to a limit.
+
+        max: Max is the highest number of partitions to which the cluster may double by itself, at most
+            1,024. The value 0 turns the automatic doubling off. That does not stop a running doubling.
+        """
+        request = Request("POST", "/v1/partitions/auto", (), {}, {"max": max}, "SetAutoDoublingRequest", "SetAutoDoublingResponse", False, False)
+        return cast(SetAutoDoublingResponse, self._send(request))
+
     def create_key(
         self,
         name: str,
@@ -4313,6 +4428,47 @@ class AsyncAdmin:
         request = Request("POST", "/v1/zones/{}/drain", (zone,), {}, {"undo": undo}, "DrainZoneRequest", "DrainZoneResponse", False, False)
         return cast(DrainZoneResponse, await self._send(request))
 
+    async def double_partitions(
+        self,
+        *,
+        dry_run: bool | None = None,
+        target: int | None = None,
+    ) -> DoublePartitionsResponse:
+        """DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
+        returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
+        changes nothing. After StopDoubling, it continues the interrupted doubling.
+
+        dry_run: DryRun makes all checks, and changes nothing.
+        target: Target is the number of partitions that the caller expects afterwards, or 0 for the next
+            doubling. If the cluster already has that many, the call changes nothing. So a request with a
+            target can be repeated even after the doubling has ended.
+        """
+        request = Request("POST", "/v1/partitions/double", (), {}, {"dry_run": dry_run, "target": target}, "DoublePartitionsRequest", "DoublePartitionsResponse", False, False)
+        return cast(DoublePartitionsResponse, await self._send(request))
+
+    async def stop_doubling(
+        self,
+    ) -> StopDoublingResponse:
+        """StopDoubling stops a doubling between two partitions, and turns the automatic doubling off. A
+        partition that has already switched to its halves is still completed.
+        """
+        request = Request("POST", "/v1/partitions/stop", (), {}, None, "StopDoublingRequest", "StopDoublingResponse", False, False)
+        return cast(StopDoublingResponse, await self._send(request))
+
+    async def set_auto_doubling(
+        self,
+        *,
+        max: int | None = None,
+    ) -> SetAutoDoublingResponse:
+        """SetAutoDoubling lets the cluster double its partitions by itself whenever it has more nodes than
+        partitions, up to a limit.
+
+        max: Max is the highest number of partitions to which the cluster may double by itself, at most
+            1,024. The value 0 turns the automatic doubling off. That does not stop a running doubling.
+        """
+        request = Request("POST", "/v1/partitions/auto", (), {}, {"max": max}, "SetAutoDoublingRequest", "SetAutoDoublingResponse", False, False)
+        return cast(SetAutoDoublingResponse, await self._send(request))
+
     async def create_key(
         self,
         name: str,
@@ -4500,13 +4656,17 @@ _SHAPES: Shapes = {
     "Finding": {"since": "time"},
     "GetFiguresResponse": {"points": "FigurePoint", "now": "time", "next_since": "time"},
     "FigurePoint": {"at": "time", "receipt_ms": "Percentiles", "wait_ms": "Percentiles"},
-    "DescribeClusterResponse": {"nodes": "Node", "partitions": "Partition", "operations": "Operation", "events": "NodeEvent", "update": "UpdateSafety", "zones": "Zone", "zone_survival": "ZoneSurvival"},
+    "DescribeClusterResponse": {"nodes": "Node", "partitions": "Partition", "operations": "Operation", "events": "NodeEvent", "update": "UpdateSafety", "zones": "Zone", "zone_survival": "ZoneSurvival", "doubling": "Doubling"},
     "Node": {"addresses": "Addresses", "disk": "NodeDisk"},
     "NodeDisk": {"free_bytes": "int64", "size_bytes": "int64", "reserve_bytes": "int64"},
     "Partition": {"applied": "int64"},
     "Operation": {"at": "time"},
     "NodeEvent": {"at": "time"},
     "Zone": {"round_trips": "RoundTrip"},
+    "Doubling": {"nodes": "SplitProgress"},
+    "SplitProgress": {"copied_bytes": "int64", "total_bytes": "int64"},
+    "DoublePartitionsResponse": {"disks": "SplitSpace"},
+    "SplitSpace": {"needed_bytes": "int64", "available_bytes": "int64"},
     "CreateKeyResponse": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},
     "UpdateKeyResponse": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},
     "RotateKeyResponse": {"limits": "Limits", "created_at": "time", "expires_at": "time", "revoked_at": "time", "last_used_at": "time", "previous_until": "time"},

@@ -2051,6 +2051,8 @@ export interface DescribeClusterResponse {
   preferredZones?: string[];
   /** ZoneSurvival is absent if no node has a zone. */
   zoneSurvival?: ZoneSurvival;
+  /** Doubling is absent unless a doubling is running or was stopped halfway, or the automatic doubling is on. */
+  doubling?: Doubling;
 }
 
 export interface Node {
@@ -2183,6 +2185,37 @@ export interface ZoneSurvival {
   reason: string;
 }
 
+/** Doubling describes the growth of the number of partitions. */
+export interface Doubling {
+  /** State is one of running, stopped, idle. A stopped doubling has split only some of the partitions. */
+  state: string;
+  /** Partitions is the current number of partitions. */
+  partitions: number;
+  /** Target is the number at the end of the running or stopped doubling. It is 0 in the state idle. */
+  target?: number;
+  /** AutoMax is as max in SetAutoDoublingRequest. */
+  autoMax?: number;
+  /** Splitting is the id of the partition that is being split, as in DescribeClusterResponse.partitions. */
+  splitting?: number;
+  /** WaitingFor is text for the operator. It says what the split needs for its next step. */
+  waitingFor?: string;
+  /** Nodes are the nodes that work on the split, sorted by name. */
+  nodes?: SplitProgress[];
+}
+
+/** SplitProgress says how far one node has copied a partition into its two halves. */
+export interface SplitProgress {
+  /** Node is the node's name. */
+  node: string;
+  /** State is one of waiting, copying, ready, blocked, down. */
+  state: string;
+  copiedBytes: number;
+  /** TotalBytes is an estimate until the copy is complete. */
+  totalBytes: number;
+  /** Problem says why the node is blocked. The node keeps trying. */
+  problem?: string;
+}
+
 export interface DrainNodeResponse {
   /** Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone. */
   warning?: string;
@@ -2199,6 +2232,48 @@ export interface PreferZonesResponse {
 }
 
 export type DrainZoneResponse = Record<string, never>;
+
+export interface DoublePartitionsResponse {
+  /** Partitions is the current number of partitions, and target is the number after the doubling. */
+  partitions: number;
+  target: number;
+  /**
+   * Started is true if this call has started the doubling, or would have without dry_run. It is false if the
+   * doubling was already running or complete.
+   */
+  started: boolean;
+  /** Disks has the result of the check for each node, sorted by name. It is empty unless started is true. */
+  disks?: SplitSpace[];
+  /** Warning is text for the operator. A dry run sets it if the doubling would raise the feature level. */
+  warning?: string;
+}
+
+/** SplitSpace compares the disk space that a doubling needs on a node with the space that the node has. */
+export interface SplitSpace {
+  /** Node is the node's name. */
+  node: string;
+  /** NeededBytes is the estimated size of the node's largest replica. */
+  neededBytes: number;
+  /**
+   * AvailableBytes is the free space above the node's --disk-reserve. It is absent if the node cannot
+   * measure it.
+   */
+  availableBytes?: number;
+}
+
+export interface StopDoublingResponse {
+  /** Stopped is true if a doubling was running. */
+  stopped: boolean;
+  /** AutoTurnedOff is true if the automatic doubling was on. */
+  autoTurnedOff: boolean;
+  /** Partitions is the current number of partitions. It may still rise by one. */
+  partitions: number;
+}
+
+export interface SetAutoDoublingResponse {
+  /** Warning is text for the operator, for example if the limit allows no further doubling. */
+  warning?: string;
+}
 
 export interface CreateKeyResponse {
   name: string;
@@ -3109,6 +3184,25 @@ export interface DrainZoneRequest {
   undo?: boolean | undefined;
 }
 
+export interface DoublePartitionsRequest {
+  /** DryRun makes all checks, and changes nothing. */
+  dryRun?: boolean | undefined;
+  /**
+   * Target is the number of partitions that the caller expects afterwards, or 0 for the next doubling. If
+   * the cluster already has that many, the call changes nothing. So a request with a target can be repeated
+   * even after the doubling has ended.
+   */
+  target?: number | undefined;
+}
+
+export interface SetAutoDoublingRequest {
+  /**
+   * Max is the highest number of partitions to which the cluster may double by itself, at most 1,024. The
+   * value 0 turns the automatic doubling off. That does not stop a running doubling.
+   */
+  max?: number | undefined;
+}
+
 export interface CreateKeyRequest {
   name: string;
   /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
@@ -3267,7 +3361,7 @@ const shapes: Shapes = {
   GetFiguresResponse: [["points", "points", "FigurePoint"], ["stepMs", "step_ms", ""], ["now", "now", "time"], ["nextSince", "next_since", "time"], ["namespace", "namespace", ""], ["unanswered", "unanswered", ""]],
   FigurePoint: [["at", "at", "time"], ["partial", "partial", ""], ["accepted", "accepted", ""], ["settled", "settled", ""], ["refused", "refused", ""], ["oldestSeconds", "oldest_seconds", ""], ["receiptMs", "receipt_ms", "Percentiles"], ["waitMs", "wait_ms", "Percentiles"], ["nodes", "nodes", ""], ["nodesUp", "nodes_up", ""], ["leaderless", "leaderless", ""], ["lackingCopies", "lacking_copies", ""]],
   Percentiles: [["p50", "p50", ""], ["p99", "p99", ""]],
-  DescribeClusterResponse: [["clusterId", "cluster_id", ""], ["name", "name", ""], ["nodes", "nodes", "Node"], ["partitions", "partitions", "Partition"], ["moving", "moving", ""], ["operations", "operations", "Operation"], ["events", "events", "NodeEvent"], ["update", "update", "UpdateSafety"], ["featureLevel", "feature_level", ""], ["supportedFeatureLevel", "supported_feature_level", ""], ["keysRequired", "keys_required", ""], ["zones", "zones", "Zone"], ["preferredZones", "preferred_zones", ""], ["zoneSurvival", "zone_survival", "ZoneSurvival"]],
+  DescribeClusterResponse: [["clusterId", "cluster_id", ""], ["name", "name", ""], ["nodes", "nodes", "Node"], ["partitions", "partitions", "Partition"], ["moving", "moving", ""], ["operations", "operations", "Operation"], ["events", "events", "NodeEvent"], ["update", "update", "UpdateSafety"], ["featureLevel", "feature_level", ""], ["supportedFeatureLevel", "supported_feature_level", ""], ["keysRequired", "keys_required", ""], ["zones", "zones", "Zone"], ["preferredZones", "preferred_zones", ""], ["zoneSurvival", "zone_survival", "ZoneSurvival"], ["doubling", "doubling", "Doubling"]],
   Node: [["id", "id", ""], ["name", "name", ""], ["state", "state", ""], ["addresses", "addresses", "Addresses"], ["version", "version", ""], ["zone", "zone", ""], ["leaders", "leaders", ""], ["replicas", "replicas", ""], ["insecure", "insecure", ""], ["disk", "disk", "NodeDisk"], ["clockOffsetMs", "clock_offset_ms", ""], ["drainRequested", "drain_requested", ""], ["zoneWarning", "zone_warning", ""]],
   Addresses: [["grpc", "grpc", ""], ["http", "http", ""], ["gossip", "gossip", ""], ["peer", "peer", ""]],
   NodeDisk: [["freeBytes", "free_bytes", "int64"], ["sizeBytes", "size_bytes", "int64"], ["reserveBytes", "reserve_bytes", "int64"]],
@@ -3278,10 +3372,16 @@ const shapes: Shapes = {
   Zone: [["name", "name", ""], ["nodes", "nodes", ""], ["voters", "voters", ""], ["leaders", "leaders", ""], ["drained", "drained", ""], ["roundTrips", "round_trips", "RoundTrip"], ["lossSurvived", "loss_survived", ""], ["lossEffect", "loss_effect", ""]],
   RoundTrip: [["zone", "zone", ""], ["ms", "ms", ""]],
   ZoneSurvival: [["survives", "survives", ""], ["reason", "reason", ""]],
+  Doubling: [["state", "state", ""], ["partitions", "partitions", ""], ["target", "target", ""], ["autoMax", "auto_max", ""], ["splitting", "splitting", ""], ["waitingFor", "waiting_for", ""], ["nodes", "nodes", "SplitProgress"]],
+  SplitProgress: [["node", "node", ""], ["state", "state", ""], ["copiedBytes", "copied_bytes", "int64"], ["totalBytes", "total_bytes", "int64"], ["problem", "problem", ""]],
   DrainNodeResponse: [["warning", "warning", ""]],
   RemoveNodeResponse: [["warning", "warning", ""]],
   PreferZonesResponse: [["warning", "warning", ""]],
   DrainZoneResponse: [],
+  DoublePartitionsResponse: [["partitions", "partitions", ""], ["target", "target", ""], ["started", "started", ""], ["disks", "disks", "SplitSpace"], ["warning", "warning", ""]],
+  SplitSpace: [["node", "node", ""], ["neededBytes", "needed_bytes", "int64"], ["availableBytes", "available_bytes", "int64"]],
+  StopDoublingResponse: [["stopped", "stopped", ""], ["autoTurnedOff", "auto_turned_off", ""], ["partitions", "partitions", ""]],
+  SetAutoDoublingResponse: [["warning", "warning", ""]],
   CreateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
   UpdateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
   RotateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
@@ -3329,6 +3429,8 @@ const shapes: Shapes = {
   DrainNodeRequest: [["undo", "undo", ""]],
   PreferZonesRequest: [["zones", "zones", ""]],
   DrainZoneRequest: [["undo", "undo", ""]],
+  DoublePartitionsRequest: [["dryRun", "dry_run", ""], ["target", "target", ""]],
+  SetAutoDoublingRequest: [["max", "max", ""]],
   CreateKeyRequest: [["name", "name", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
   UpdateKeyRequest: [["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["cluster", "cluster", ""]],
   RotateKeyRequest: [["overlapMs", "overlap", "duration"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
@@ -3767,6 +3869,34 @@ export class Admin {
   drainZone(zone: string, request: DrainZoneRequest = {}, options?: AdminOptions): Promise<DrainZoneResponse> {
     const route = { method: "POST", path: "/v1/zones/{zone}/drain", fixed: "", query: [], request: "DrainZoneRequest", answer: "DrainZoneResponse", idempotent: false, lasts: false };
     return invoke(this.#send, shapes, route, [zone], request, options) as Promise<DrainZoneResponse>;
+  }
+
+  /**
+   * DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
+   * returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
+   * changes nothing. After StopDoubling, it continues the interrupted doubling.
+   */
+  doublePartitions(request: DoublePartitionsRequest = {}, options?: AdminOptions): Promise<DoublePartitionsResponse> {
+    const route = { method: "POST", path: "/v1/partitions/double", fixed: "", query: [], request: "DoublePartitionsRequest", answer: "DoublePartitionsResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<DoublePartitionsResponse>;
+  }
+
+  /**
+   * StopDoubling stops a doubling between two partitions, and turns the automatic doubling off. A partition
+   * that has already switched to its halves is still completed.
+   */
+  stopDoubling(options?: AdminOptions): Promise<StopDoublingResponse> {
+    const route = { method: "POST", path: "/v1/partitions/stop", fixed: "", query: [], request: "StopDoublingRequest", answer: "StopDoublingResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [], {}, options) as Promise<StopDoublingResponse>;
+  }
+
+  /**
+   * SetAutoDoubling lets the cluster double its partitions by itself whenever it has more nodes than
+   * partitions, up to a limit.
+   */
+  setAutoDoubling(request: SetAutoDoublingRequest = {}, options?: AdminOptions): Promise<SetAutoDoublingResponse> {
+    const route = { method: "POST", path: "/v1/partitions/auto", fixed: "", query: [], request: "SetAutoDoublingRequest", answer: "SetAutoDoublingResponse", idempotent: false, lasts: false };
+    return invoke(this.#send, shapes, route, [], request, options) as Promise<SetAutoDoublingResponse>;
   }
 
   /**

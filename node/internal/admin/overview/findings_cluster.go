@@ -52,6 +52,22 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, lastBackupMs, nowM
 	if have, newest := d.GetFeatureLevel(), d.GetSupportedFeatureLevel(); have < newest {
 		list = append(list, NewFinding(upgradePending, fmt.Sprintf("the cluster uses feature level %d, and all nodes support %d", have, newest), "upgrade"))
 	}
+	return append(list, doublingFindings(d, all)...)
+}
+
+// doublingFindings reports the nodes that block a running doubling. If none is running, it reports whether the cluster needs one.
+func doublingFindings(d *waystationv1.DescribeClusterResponse, partitions int) (list []*waystationv1.Finding) {
+	for _, n := range d.GetDoubling().GetNodes() {
+		if n.GetProblem() != "" {
+			f := NewFinding(splitBlocked, fmt.Sprintf("the node cannot do its part in the split of partition %d: %s", d.GetDoubling().GetSplitting(), n.GetProblem()), "partitions show")
+			f.Node = n.GetNode()
+			list = append(list, f)
+		}
+	}
+	staying := len(slices.DeleteFunc(slices.Clone(d.GetNodes()), (*waystationv1.Node).GetDrainRequested))
+	if partitions > 0 && staying > partitions && d.GetDoubling().GetState() != "running" {
+		list = append(list, NewFinding(fewPartitions, fmt.Sprintf("only %d of the %d nodes can lead a partition", partitions, staying), "partitions double --dry-run"))
+	}
 	return list
 }
 

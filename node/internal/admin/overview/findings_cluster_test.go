@@ -37,3 +37,21 @@ func TestAnUpgradeIsPendingBelowTheSupportedLevel(t *testing.T) {
 		testkit.Equal(t, "kinds", kindsOf(clusterFindings(d, 0, 0)), want)
 	}
 }
+
+func TestMoreNodesThanPartitionsAreReportedUnlessADoublingRuns(t *testing.T) {
+	for _, x := range []struct {
+		partitions int
+		draining   bool
+		doubling   string
+		want       string
+	}{
+		{2, false, "", "few_partitions"},
+		{2, false, "stopped", "few_partitions"},
+		{2, false, "running", ""},
+		{2, true, "", ""},
+		{3, false, "", ""},
+	} {
+		d := &waystationv1.DescribeClusterResponse{Nodes: []*waystationv1.Node{{}, {}, {DrainRequested: x.draining}}, Doubling: &waystationv1.Doubling{State: x.doubling}}
+		testkit.Equal(t, d.String(), kindsOf(doublingFindings(d, x.partitions)), x.want)
+	}
+}

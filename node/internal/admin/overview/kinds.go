@@ -35,6 +35,8 @@ const (
 	receiptsSlow      Kind = "receipts_slow"
 	backupOld         Kind = "backup_old"
 	upgradePending    Kind = "upgrade_pending"
+	splitBlocked      Kind = "split_blocked"
+	fewPartitions     Kind = "few_partitions"
 	nodeInsecure      Kind = "node_insecure"
 	namespaceFull     Kind = "namespace_full"
 	backlogFull       Kind = "backlog_full"
@@ -101,11 +103,13 @@ var kinds = []kindInfo{
 	{MemoryHigh, warning, "A node uses more memory than its limit", "Look for clients that leave connections open, or raise --memory-limit. Otherwise restart the node, and report the leak."},
 	{CertificateExpiring, warning, "A certificate expires soon", "Renew the certificate. The node needs no restart."},
 	{backupOld, warning, "The last backup is old", "Read the output of the last backup job, and make a backup now."},
+	{splitBlocked, warning, "A doubling of the partitions cannot go on", "Remove the cause, and the doubling continues by itself. Or stop it with `partitions stop`."},
 	{groupHeld, notice, "A group is held", "Repair the service that the workers call, and resume the group. Or wait: it resumes by itself once a trial packet succeeds."},
 	{groupPaused, notice, "A group is paused", "Resume the group when its workers are ready."},
 	{workerBusy, notice, "A handler blocks its worker's process", "The worker keeps its packets until its time limit, but takes no new ones. If the handler hangs, stop the process. If the handler is only slow, run it in a child process."},
 	{nodeChanging, notice, "A node is starting or leaving", "Wait until it has finished before you stop another node."},
 	{nodeInsecure, notice, "A node is not secured", "Set up TLS and keys, unless everybody who can reach the node is trusted."},
+	{fewPartitions, notice, "The cluster has more nodes than partitions", "Double the partitions with `partitions double`, or let the cluster do that with `partitions auto --max N`."},
 	{upgradePending, notice, "The upgrade is not finished", "Upgrade the cluster once you no longer need to go back to the previous version."},
 }
 

@@ -1963,6 +1963,8 @@ export interface DescribeClusterResponse {
     preferredZones?: string[];
     /** ZoneSurvival is absent if no node has a zone. */
     zoneSurvival?: ZoneSurvival;
+    /** Doubling is absent unless a doubling is running or was stopped halfway, or the automatic doubling is on. */
+    doubling?: Doubling;
 }
 export interface Node {
     id: string;
@@ -2084,6 +2086,35 @@ export interface ZoneSurvival {
     /** Reason is text for the operator. It names the zones whose loss would stop the cluster, and the remedy. */
     reason: string;
 }
+/** Doubling describes the growth of the number of partitions. */
+export interface Doubling {
+    /** State is one of running, stopped, idle. A stopped doubling has split only some of the partitions. */
+    state: string;
+    /** Partitions is the current number of partitions. */
+    partitions: number;
+    /** Target is the number at the end of the running or stopped doubling. It is 0 in the state idle. */
+    target?: number;
+    /** AutoMax is as max in SetAutoDoublingRequest. */
+    autoMax?: number;
+    /** Splitting is the id of the partition that is being split, as in DescribeClusterResponse.partitions. */
+    splitting?: number;
+    /** WaitingFor is text for the operator. It says what the split needs for its next step. */
+    waitingFor?: string;
+    /** Nodes are the nodes that work on the split, sorted by name. */
+    nodes?: SplitProgress[];
+}
+/** SplitProgress says how far one node has copied a partition into its two halves. */
+export interface SplitProgress {
+    /** Node is the node's name. */
+    node: string;
+    /** State is one of waiting, copying, ready, blocked, down. */
+    state: string;
+    copiedBytes: number;
+    /** TotalBytes is an estimate until the copy is complete. */
+    totalBytes: number;
+    /** Problem says why the node is blocked. The node keeps trying. */
+    problem?: string;
+}
 export interface DrainNodeResponse {
     /** Warning is text for the operator. It is set if the cluster will no longer survive the loss of a zone. */
     warning?: string;
@@ -2097,6 +2128,44 @@ export interface PreferZonesResponse {
     warning?: string;
 }
 export type DrainZoneResponse = Record<string, never>;
+export interface DoublePartitionsResponse {
+    /** Partitions is the current number of partitions, and target is the number after the doubling. */
+    partitions: number;
+    target: number;
+    /**
+     * Started is true if this call has started the doubling, or would have without dry_run. It is false if the
+     * doubling was already running or complete.
+     */
+    started: boolean;
+    /** Disks has the result of the check for each node, sorted by name. It is empty unless started is true. */
+    disks?: SplitSpace[];
+    /** Warning is text for the operator. A dry run sets it if the doubling would raise the feature level. */
+    warning?: string;
+}
+/** SplitSpace compares the disk space that a doubling needs on a node with the space that the node has. */
+export interface SplitSpace {
+    /** Node is the node's name. */
+    node: string;
+    /** NeededBytes is the estimated size of the node's largest replica. */
+    neededBytes: number;
+    /**
+     * AvailableBytes is the free space above the node's --disk-reserve. It is absent if the node cannot
+     * measure it.
+     */
+    availableBytes?: number;
+}
+export interface StopDoublingResponse {
+    /** Stopped is true if a doubling was running. */
+    stopped: boolean;
+    /** AutoTurnedOff is true if the automatic doubling was on. */
+    autoTurnedOff: boolean;
+    /** Partitions is the current number of partitions. It may still rise by one. */
+    partitions: number;
+}
+export interface SetAutoDoublingResponse {
+    /** Warning is text for the operator, for example if the limit allows no further doubling. */
+    warning?: string;
+}
 export interface CreateKeyResponse {
     name: string;
     /** Namespace is empty for a key of the whole cluster. */
@@ -2959,6 +3028,23 @@ export interface DrainZoneRequest {
     /** Undo cancels an earlier drain. */
     undo?: boolean | undefined;
 }
+export interface DoublePartitionsRequest {
+    /** DryRun makes all checks, and changes nothing. */
+    dryRun?: boolean | undefined;
+    /**
+     * Target is the number of partitions that the caller expects afterwards, or 0 for the next doubling. If
+     * the cluster already has that many, the call changes nothing. So a request with a target can be repeated
+     * even after the doubling has ended.
+     */
+    target?: number | undefined;
+}
+export interface SetAutoDoublingRequest {
+    /**
+     * Max is the highest number of partitions to which the cluster may double by itself, at most 1,024. The
+     * value 0 turns the automatic doubling off. That does not stop a running doubling.
+     */
+    max?: number | undefined;
+}
 export interface CreateKeyRequest {
     name: string;
     /** Allow lists permissions: publish, work, read, monitor or admin. Admin includes the others. */
@@ -3233,6 +3319,22 @@ export declare class Admin {
      * call returns once the request is recorded, before the leaders have moved.
      */
     drainZone(zone: string, request?: DrainZoneRequest, options?: AdminOptions): Promise<DrainZoneResponse>;
+    /**
+     * DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
+     * returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
+     * changes nothing. After StopDoubling, it continues the interrupted doubling.
+     */
+    doublePartitions(request?: DoublePartitionsRequest, options?: AdminOptions): Promise<DoublePartitionsResponse>;
+    /**
+     * StopDoubling stops a doubling between two partitions, and turns the automatic doubling off. A partition
+     * that has already switched to its halves is still completed.
+     */
+    stopDoubling(options?: AdminOptions): Promise<StopDoublingResponse>;
+    /**
+     * SetAutoDoubling lets the cluster double its partitions by itself whenever it has more nodes than
+     * partitions, up to a limit.
+     */
+    setAutoDoubling(request?: SetAutoDoublingRequest, options?: AdminOptions): Promise<SetAutoDoublingResponse>;
     /**
      * CreateKey creates a key, and returns its secret once every running node knows it. The secret cannot be
      * read again.

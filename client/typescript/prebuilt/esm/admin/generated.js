@@ -86,7 +86,7 @@ const shapes = {
     GetFiguresResponse: [["points", "points", "FigurePoint"], ["stepMs", "step_ms", ""], ["now", "now", "time"], ["nextSince", "next_since", "time"], ["namespace", "namespace", ""], ["unanswered", "unanswered", ""]],
     FigurePoint: [["at", "at", "time"], ["partial", "partial", ""], ["accepted", "accepted", ""], ["settled", "settled", ""], ["refused", "refused", ""], ["oldestSeconds", "oldest_seconds", ""], ["receiptMs", "receipt_ms", "Percentiles"], ["waitMs", "wait_ms", "Percentiles"], ["nodes", "nodes", ""], ["nodesUp", "nodes_up", ""], ["leaderless", "leaderless", ""], ["lackingCopies", "lacking_copies", ""]],
     Percentiles: [["p50", "p50", ""], ["p99", "p99", ""]],
-    DescribeClusterResponse: [["clusterId", "cluster_id", ""], ["name", "name", ""], ["nodes", "nodes", "Node"], ["partitions", "partitions", "Partition"], ["moving", "moving", ""], ["operations", "operations", "Operation"], ["events", "events", "NodeEvent"], ["update", "update", "UpdateSafety"], ["featureLevel", "feature_level", ""], ["supportedFeatureLevel", "supported_feature_level", ""], ["keysRequired", "keys_required", ""], ["zones", "zones", "Zone"], ["preferredZones", "preferred_zones", ""], ["zoneSurvival", "zone_survival", "ZoneSurvival"]],
+    DescribeClusterResponse: [["clusterId", "cluster_id", ""], ["name", "name", ""], ["nodes", "nodes", "Node"], ["partitions", "partitions", "Partition"], ["moving", "moving", ""], ["operations", "operations", "Operation"], ["events", "events", "NodeEvent"], ["update", "update", "UpdateSafety"], ["featureLevel", "feature_level", ""], ["supportedFeatureLevel", "supported_feature_level", ""], ["keysRequired", "keys_required", ""], ["zones", "zones", "Zone"], ["preferredZones", "preferred_zones", ""], ["zoneSurvival", "zone_survival", "ZoneSurvival"], ["doubling", "doubling", "Doubling"]],
     Node: [["id", "id", ""], ["name", "name", ""], ["state", "state", ""], ["addresses", "addresses", "Addresses"], ["version", "version", ""], ["zone", "zone", ""], ["leaders", "leaders", ""], ["replicas", "replicas", ""], ["insecure", "insecure", ""], ["disk", "disk", "NodeDisk"], ["clockOffsetMs", "clock_offset_ms", ""], ["drainRequested", "drain_requested", ""], ["zoneWarning", "zone_warning", ""]],
     Addresses: [["grpc", "grpc", ""], ["http", "http", ""], ["gossip", "gossip", ""], ["peer", "peer", ""]],
     NodeDisk: [["freeBytes", "free_bytes", "int64"], ["sizeBytes", "size_bytes", "int64"], ["reserveBytes", "reserve_bytes", "int64"]],
@@ -97,10 +97,16 @@ const shapes = {
     Zone: [["name", "name", ""], ["nodes", "nodes", ""], ["voters", "voters", ""], ["leaders", "leaders", ""], ["drained", "drained", ""], ["roundTrips", "round_trips", "RoundTrip"], ["lossSurvived", "loss_survived", ""], ["lossEffect", "loss_effect", ""]],
     RoundTrip: [["zone", "zone", ""], ["ms", "ms", ""]],
     ZoneSurvival: [["survives", "survives", ""], ["reason", "reason", ""]],
+    Doubling: [["state", "state", ""], ["partitions", "partitions", ""], ["target", "target", ""], ["autoMax", "auto_max", ""], ["splitting", "splitting", ""], ["waitingFor", "waiting_for", ""], ["nodes", "nodes", "SplitProgress"]],
+    SplitProgress: [["node", "node", ""], ["state", "state", ""], ["copiedBytes", "copied_bytes", "int64"], ["totalBytes", "total_bytes", "int64"], ["problem", "problem", ""]],
     DrainNodeResponse: [["warning", "warning", ""]],
     RemoveNodeResponse: [["warning", "warning", ""]],
     PreferZonesResponse: [["warning", "warning", ""]],
     DrainZoneResponse: [],
+    DoublePartitionsResponse: [["partitions", "partitions", ""], ["target", "target", ""], ["started", "started", ""], ["disks", "disks", "SplitSpace"], ["warning", "warning", ""]],
+    SplitSpace: [["node", "node", ""], ["neededBytes", "needed_bytes", "int64"], ["availableBytes", "available_bytes", "int64"]],
+    StopDoublingResponse: [["stopped", "stopped", ""], ["autoTurnedOff", "auto_turned_off", ""], ["partitions", "partitions", ""]],
+    SetAutoDoublingResponse: [["warning", "warning", ""]],
     CreateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
     UpdateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
     RotateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
@@ -148,6 +154,8 @@ const shapes = {
     DrainNodeRequest: [["undo", "undo", ""]],
     PreferZonesRequest: [["zones", "zones", ""]],
     DrainZoneRequest: [["undo", "undo", ""]],
+    DoublePartitionsRequest: [["dryRun", "dry_run", ""], ["target", "target", ""]],
+    SetAutoDoublingRequest: [["max", "max", ""]],
     CreateKeyRequest: [["name", "name", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
     UpdateKeyRequest: [["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["cluster", "cluster", ""]],
     RotateKeyRequest: [["overlapMs", "overlap", "duration"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
@@ -529,6 +537,31 @@ export class Admin {
     drainZone(zone, request = {}, options) {
         const route = { method: "POST", path: "/v1/zones/{zone}/drain", fixed: "", query: [], request: "DrainZoneRequest", answer: "DrainZoneResponse", idempotent: false, lasts: false };
         return invoke(this.#send, shapes, route, [zone], request, options);
+    }
+    /**
+     * DoublePartitions checks the nodes' versions and disks, and starts to split each partition in two. It
+     * returns once the request is recorded. DescribeCluster shows the progress. During a doubling, the call
+     * changes nothing. After StopDoubling, it continues the interrupted doubling.
+     */
+    doublePartitions(request = {}, options) {
+        const route = { method: "POST", path: "/v1/partitions/double", fixed: "", query: [], request: "DoublePartitionsRequest", answer: "DoublePartitionsResponse", idempotent: false, lasts: false };
+        return invoke(this.#send, shapes, route, [], request, options);
+    }
+    /**
+     * StopDoubling stops a doubling between two partitions, and turns the automatic doubling off. A partition
+     * that has already switched to its halves is still completed.
+     */
+    stopDoubling(options) {
+        const route = { method: "POST", path: "/v1/partitions/stop", fixed: "", query: [], request: "StopDoublingRequest", answer: "StopDoublingResponse", idempotent: false, lasts: false };
+        return invoke(this.#send, shapes, route, [], {}, options);
+    }
+    /**
+     * SetAutoDoubling lets the cluster double its partitions by itself whenever it has more nodes than
+     * partitions, up to a limit.
+     */
+    setAutoDoubling(request = {}, options) {
+        const route = { method: "POST", path: "/v1/partitions/auto", fixed: "", query: [], request: "SetAutoDoublingRequest", answer: "SetAutoDoublingResponse", idempotent: false, lasts: false };
+        return invoke(this.#send, shapes, route, [], request, options);
     }
     /**
      * CreateKey creates a key, and returns its secret once every running node knows it. The secret cannot be

@@ -58,7 +58,7 @@ var File_waystation_peer_v1_service_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\n" +
-	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\xb9\"\n" +
+	" waystation/peer/v1/service.proto\x12\x12waystation.peer.v1\x1a google/protobuf/descriptor.proto\x1a\x1fwaystation/peer/v1/access.proto\x1a\x1fwaystation/peer/v1/backup.proto\x1a\x1fwaystation/peer/v1/cancel.proto\x1a\x1fwaystation/peer/v1/demand.proto\x1a\x1dwaystation/peer/v1/flow.proto\x1a&waystation/peer/v1/group_control.proto\x1a waystation/peer/v1/listing.proto\x1a\x1dwaystation/peer/v1/loan.proto\x1a(waystation/peer/v1/namespace_admin.proto\x1a!waystation/peer/v1/overview.proto\x1a\x1dwaystation/peer/v1/peer.proto\x1a!waystation/peer/v1/schedule.proto\x1a\x1ewaystation/peer/v1/scrub.proto\x1a\x1fwaystation/peer/v1/search.proto\x1a\x1dwaystation/peer/v1/slow.proto\x1a\x1ewaystation/peer/v1/split.proto\x1a\x1fwaystation/peer/v1/stream.proto\x1a\x1ewaystation/peer/v1/usage.proto2\x9c#\n" +
 	"\x04Peer\x12I\n" +
 	"\x04Info\x12\x1f.waystation.peer.v1.InfoRequest\x1a .waystation.peer.v1.InfoResponse\x12R\n" +
 	"\aPromise\x12\".waystation.peer.v1.PromiseRequest\x1a#.waystation.peer.v1.PromiseResponse\x12I\n" +
@@ -112,7 +112,8 @@ const file_waystation_peer_v1_service_proto_rawDesc = "" +
 	"\x06Cancel\x12!.waystation.peer.v1.CancelRequest\x1a\".waystation.peer.v1.CancelResponse\"\x1b\xe2\xf9\x18\aCancels\xea\xf9\x18\fCancelPacket\x12m\n" +
 	"\fConfirmScrub\x12'.waystation.peer.v1.ConfirmScrubRequest\x1a(.waystation.peer.v1.ConfirmScrubResponse\"\n" +
 	"\xe2\xf9\x18\x06Scrubs\x12d\n" +
-	"\rDescribeSplit\x12(.waystation.peer.v1.DescribeSplitRequest\x1a).waystation.peer.v1.DescribeSplitResponse\x12g\n" +
+	"\rDescribeSplit\x12(.waystation.peer.v1.DescribeSplitRequest\x1a).waystation.peer.v1.DescribeSplitResponse\x12a\n" +
+	"\fMeasureSplit\x12'.waystation.peer.v1.MeasureSplitRequest\x1a(.waystation.peer.v1.MeasureSplitResponse\x12g\n" +
 	"\tLastTimes\x12$.waystation.peer.v1.LastTimesRequest\x1a%.waystation.peer.v1.LastTimesResponse\"\r\xe2\xf9\x18\tSchedules\x12h\n" +
 	"\n" +
 	"NoteBackup\x12%.waystation.peer.v1.NoteBackupRequest\x1a&.waystation.peer.v1.NoteBackupResponse\"\v\xe2\xf9\x18\aBackups:C\n" +
@@ -163,52 +164,54 @@ var file_waystation_peer_v1_service_proto_goTypes = []any{
 	(*CancelRequest)(nil),              // 40: waystation.peer.v1.CancelRequest
 	(*ConfirmScrubRequest)(nil),        // 41: waystation.peer.v1.ConfirmScrubRequest
 	(*DescribeSplitRequest)(nil),       // 42: waystation.peer.v1.DescribeSplitRequest
-	(*LastTimesRequest)(nil),           // 43: waystation.peer.v1.LastTimesRequest
-	(*NoteBackupRequest)(nil),          // 44: waystation.peer.v1.NoteBackupRequest
-	(*InfoResponse)(nil),               // 45: waystation.peer.v1.InfoResponse
-	(*PromiseResponse)(nil),            // 46: waystation.peer.v1.PromiseResponse
-	(*JoinResponse)(nil),               // 47: waystation.peer.v1.JoinResponse
-	(*ProposeResponse)(nil),            // 48: waystation.peer.v1.ProposeResponse
-	(*SpreadResponse)(nil),             // 49: waystation.peer.v1.SpreadResponse
-	(*ReportResponse)(nil),             // 50: waystation.peer.v1.ReportResponse
-	(*WatchLeadersResponse)(nil),       // 51: waystation.peer.v1.WatchLeadersResponse
-	(*MarkFolderResponse)(nil),         // 52: waystation.peer.v1.MarkFolderResponse
-	(*WorkersResponse)(nil),            // 53: waystation.peer.v1.WorkersResponse
-	(*SlowPacketsResponse)(nil),        // 54: waystation.peer.v1.SlowPacketsResponse
-	(*DeliverResponse)(nil),            // 55: waystation.peer.v1.DeliverResponse
-	(*SpellingResponse)(nil),           // 56: waystation.peer.v1.SpellingResponse
-	(*SendToStreamResponse)(nil),       // 57: waystation.peer.v1.SendToStreamResponse
-	(*CancelToolCallResponse)(nil),     // 58: waystation.peer.v1.CancelToolCallResponse
-	(*BorrowResponse)(nil),             // 59: waystation.peer.v1.BorrowResponse
-	(*NotifyBorrowerResponse)(nil),     // 60: waystation.peer.v1.NotifyBorrowerResponse
-	(*TenantUseResponse)(nil),          // 61: waystation.peer.v1.TenantUseResponse
-	(*VerifyResponse)(nil),             // 62: waystation.peer.v1.VerifyResponse
-	(*AdvanceResponse)(nil),            // 63: waystation.peer.v1.AdvanceResponse
-	(*ExportResponse)(nil),             // 64: waystation.peer.v1.ExportResponse
-	(*AwaitAccessResponse)(nil),        // 65: waystation.peer.v1.AwaitAccessResponse
-	(*ShareUsageResponse)(nil),         // 66: waystation.peer.v1.ShareUsageResponse
-	(*LastOperationResponse)(nil),      // 67: waystation.peer.v1.LastOperationResponse
-	(*CountNamespaceResponse)(nil),     // 68: waystation.peer.v1.CountNamespaceResponse
-	(*AwaitDeletionResponse)(nil),      // 69: waystation.peer.v1.AwaitDeletionResponse
-	(*StoredBytesResponse)(nil),        // 70: waystation.peer.v1.StoredBytesResponse
-	(*CountGroupResponse)(nil),         // 71: waystation.peer.v1.CountGroupResponse
-	(*MarkGroupResponse)(nil),          // 72: waystation.peer.v1.MarkGroupResponse
-	(*ActivityResponse)(nil),           // 73: waystation.peer.v1.ActivityResponse
-	(*AheadResponse)(nil),              // 74: waystation.peer.v1.AheadResponse
-	(*ExpediteResponse)(nil),           // 75: waystation.peer.v1.ExpediteResponse
-	(*CountGroupsResponse)(nil),        // 76: waystation.peer.v1.CountGroupsResponse
-	(*RankReposResponse)(nil),          // 77: waystation.peer.v1.RankReposResponse
-	(*SearchReposResponse)(nil),        // 78: waystation.peer.v1.SearchReposResponse
-	(*CountDemandResponse)(nil),        // 79: waystation.peer.v1.CountDemandResponse
-	(*SampleFlowsResponse)(nil),        // 80: waystation.peer.v1.SampleFlowsResponse
-	(*CopyFlowsResponse)(nil),          // 81: waystation.peer.v1.CopyFlowsResponse
-	(*InspectResponse)(nil),            // 82: waystation.peer.v1.InspectResponse
-	(*ReadSamplesResponse)(nil),        // 83: waystation.peer.v1.ReadSamplesResponse
-	(*CancelResponse)(nil),             // 84: waystation.peer.v1.CancelResponse
-	(*ConfirmScrubResponse)(nil),       // 85: waystation.peer.v1.ConfirmScrubResponse
-	(*DescribeSplitResponse)(nil),      // 86: waystation.peer.v1.DescribeSplitResponse
-	(*LastTimesResponse)(nil),          // 87: waystation.peer.v1.LastTimesResponse
-	(*NoteBackupResponse)(nil),         // 88: waystation.peer.v1.NoteBackupResponse
+	(*MeasureSplitRequest)(nil),        // 43: waystation.peer.v1.MeasureSplitRequest
+	(*LastTimesRequest)(nil),           // 44: waystation.peer.v1.LastTimesRequest
+	(*NoteBackupRequest)(nil),          // 45: waystation.peer.v1.NoteBackupRequest
+	(*InfoResponse)(nil),               // 46: waystation.peer.v1.InfoResponse
+	(*PromiseResponse)(nil),            // 47: waystation.peer.v1.PromiseResponse
+	(*JoinResponse)(nil),               // 48: waystation.peer.v1.JoinResponse
+	(*ProposeResponse)(nil),            // 49: waystation.peer.v1.ProposeResponse
+	(*SpreadResponse)(nil),             // 50: waystation.peer.v1.SpreadResponse
+	(*ReportResponse)(nil),             // 51: waystation.peer.v1.ReportResponse
+	(*WatchLeadersResponse)(nil),       // 52: waystation.peer.v1.WatchLeadersResponse
+	(*MarkFolderResponse)(nil),         // 53: waystation.peer.v1.MarkFolderResponse
+	(*WorkersResponse)(nil),            // 54: waystation.peer.v1.WorkersResponse
+	(*SlowPacketsResponse)(nil),        // 55: waystation.peer.v1.SlowPacketsResponse
+	(*DeliverResponse)(nil),            // 56: waystation.peer.v1.DeliverResponse
+	(*SpellingResponse)(nil),           // 57: waystation.peer.v1.SpellingResponse
+	(*SendToStreamResponse)(nil),       // 58: waystation.peer.v1.SendToStreamResponse
+	(*CancelToolCallResponse)(nil),     // 59: waystation.peer.v1.CancelToolCallResponse
+	(*BorrowResponse)(nil),             // 60: waystation.peer.v1.BorrowResponse
+	(*NotifyBorrowerResponse)(nil),     // 61: waystation.peer.v1.NotifyBorrowerResponse
+	(*TenantUseResponse)(nil),          // 62: waystation.peer.v1.TenantUseResponse
+	(*VerifyResponse)(nil),             // 63: waystation.peer.v1.VerifyResponse
+	(*AdvanceResponse)(nil),            // 64: waystation.peer.v1.AdvanceResponse
+	(*ExportResponse)(nil),             // 65: waystation.peer.v1.ExportResponse
+	(*AwaitAccessResponse)(nil),        // 66: waystation.peer.v1.AwaitAccessResponse
+	(*ShareUsageResponse)(nil),         // 67: waystation.peer.v1.ShareUsageResponse
+	(*LastOperationResponse)(nil),      // 68: waystation.peer.v1.LastOperationResponse
+	(*CountNamespaceResponse)(nil),     // 69: waystation.peer.v1.CountNamespaceResponse
+	(*AwaitDeletionResponse)(nil),      // 70: waystation.peer.v1.AwaitDeletionResponse
+	(*StoredBytesResponse)(nil),        // 71: waystation.peer.v1.StoredBytesResponse
+	(*CountGroupResponse)(nil),         // 72: waystation.peer.v1.CountGroupResponse
+	(*MarkGroupResponse)(nil),          // 73: waystation.peer.v1.MarkGroupResponse
+	(*ActivityResponse)(nil),           // 74: waystation.peer.v1.ActivityResponse
+	(*AheadResponse)(nil),              // 75: waystation.peer.v1.AheadResponse
+	(*ExpediteResponse)(nil),           // 76: waystation.peer.v1.ExpediteResponse
+	(*CountGroupsResponse)(nil),        // 77: waystation.peer.v1.CountGroupsResponse
+	(*RankReposResponse)(nil),          // 78: waystation.peer.v1.RankReposResponse
+	(*SearchReposResponse)(nil),        // 79: waystation.peer.v1.SearchReposResponse
+	(*CountDemandResponse)(nil),        // 80: waystation.peer.v1.CountDemandResponse
+	(*SampleFlowsResponse)(nil),        // 81: waystation.peer.v1.SampleFlowsResponse
+	(*CopyFlowsResponse)(nil),          // 82: waystation.peer.v1.CopyFlowsResponse
+	(*InspectResponse)(nil),            // 83: waystation.peer.v1.InspectResponse
+	(*ReadSamplesResponse)(nil),        // 84: waystation.peer.v1.ReadSamplesResponse
+	(*CancelResponse)(nil),             // 85: waystation.peer.v1.CancelResponse
+	(*ConfirmScrubResponse)(nil),       // 86: waystation.peer.v1.ConfirmScrubResponse
+	(*DescribeSplitResponse)(nil),      // 87: waystation.peer.v1.DescribeSplitResponse
+	(*MeasureSplitResponse)(nil),       // 88: waystation.peer.v1.MeasureSplitResponse
+	(*LastTimesResponse)(nil),          // 89: waystation.peer.v1.LastTimesResponse
+	(*NoteBackupResponse)(nil),         // 90: waystation.peer.v1.NoteBackupResponse
 }
 var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	0,  // 0: waystation.peer.v1.wire_service:extendee -> google.protobuf.MethodOptions
@@ -255,54 +258,56 @@ var file_waystation_peer_v1_service_proto_depIdxs = []int32{
 	40, // 41: waystation.peer.v1.Peer.Cancel:input_type -> waystation.peer.v1.CancelRequest
 	41, // 42: waystation.peer.v1.Peer.ConfirmScrub:input_type -> waystation.peer.v1.ConfirmScrubRequest
 	42, // 43: waystation.peer.v1.Peer.DescribeSplit:input_type -> waystation.peer.v1.DescribeSplitRequest
-	43, // 44: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
-	44, // 45: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
-	45, // 46: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
-	46, // 47: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
-	47, // 48: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
-	48, // 49: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
-	49, // 50: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
-	50, // 51: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
-	51, // 52: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
-	52, // 53: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
-	53, // 54: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
-	54, // 55: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
-	55, // 56: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
-	56, // 57: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
-	57, // 58: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
-	58, // 59: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
-	59, // 60: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
-	60, // 61: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
-	61, // 62: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
-	62, // 63: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
-	63, // 64: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
-	64, // 65: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
-	65, // 66: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
-	66, // 67: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
-	67, // 68: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
-	68, // 69: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
-	69, // 70: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
-	70, // 71: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
-	71, // 72: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
-	72, // 73: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
-	73, // 74: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
-	74, // 75: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
-	75, // 76: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
-	76, // 77: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
-	77, // 78: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
-	78, // 79: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
-	79, // 80: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
-	80, // 81: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
-	81, // 82: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
-	82, // 83: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
-	83, // 84: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
-	84, // 85: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
-	85, // 86: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
-	86, // 87: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
-	87, // 88: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
-	88, // 89: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
-	46, // [46:90] is the sub-list for method output_type
-	2,  // [2:46] is the sub-list for method input_type
+	43, // 44: waystation.peer.v1.Peer.MeasureSplit:input_type -> waystation.peer.v1.MeasureSplitRequest
+	44, // 45: waystation.peer.v1.Peer.LastTimes:input_type -> waystation.peer.v1.LastTimesRequest
+	45, // 46: waystation.peer.v1.Peer.NoteBackup:input_type -> waystation.peer.v1.NoteBackupRequest
+	46, // 47: waystation.peer.v1.Peer.Info:output_type -> waystation.peer.v1.InfoResponse
+	47, // 48: waystation.peer.v1.Peer.Promise:output_type -> waystation.peer.v1.PromiseResponse
+	48, // 49: waystation.peer.v1.Peer.Join:output_type -> waystation.peer.v1.JoinResponse
+	49, // 50: waystation.peer.v1.Peer.Propose:output_type -> waystation.peer.v1.ProposeResponse
+	50, // 51: waystation.peer.v1.Peer.Spread:output_type -> waystation.peer.v1.SpreadResponse
+	51, // 52: waystation.peer.v1.Peer.Report:output_type -> waystation.peer.v1.ReportResponse
+	52, // 53: waystation.peer.v1.Peer.WatchLeaders:output_type -> waystation.peer.v1.WatchLeadersResponse
+	53, // 54: waystation.peer.v1.Peer.MarkFolder:output_type -> waystation.peer.v1.MarkFolderResponse
+	54, // 55: waystation.peer.v1.Peer.Workers:output_type -> waystation.peer.v1.WorkersResponse
+	55, // 56: waystation.peer.v1.Peer.SlowPackets:output_type -> waystation.peer.v1.SlowPacketsResponse
+	56, // 57: waystation.peer.v1.Peer.Deliver:output_type -> waystation.peer.v1.DeliverResponse
+	57, // 58: waystation.peer.v1.Peer.Spelling:output_type -> waystation.peer.v1.SpellingResponse
+	58, // 59: waystation.peer.v1.Peer.SendToStream:output_type -> waystation.peer.v1.SendToStreamResponse
+	59, // 60: waystation.peer.v1.Peer.CancelToolCall:output_type -> waystation.peer.v1.CancelToolCallResponse
+	60, // 61: waystation.peer.v1.Peer.Borrow:output_type -> waystation.peer.v1.BorrowResponse
+	61, // 62: waystation.peer.v1.Peer.NotifyBorrower:output_type -> waystation.peer.v1.NotifyBorrowerResponse
+	62, // 63: waystation.peer.v1.Peer.TenantUse:output_type -> waystation.peer.v1.TenantUseResponse
+	63, // 64: waystation.peer.v1.Peer.Verify:output_type -> waystation.peer.v1.VerifyResponse
+	64, // 65: waystation.peer.v1.Peer.Advance:output_type -> waystation.peer.v1.AdvanceResponse
+	65, // 66: waystation.peer.v1.Peer.Export:output_type -> waystation.peer.v1.ExportResponse
+	66, // 67: waystation.peer.v1.Peer.AwaitAccess:output_type -> waystation.peer.v1.AwaitAccessResponse
+	67, // 68: waystation.peer.v1.Peer.ShareUsage:output_type -> waystation.peer.v1.ShareUsageResponse
+	68, // 69: waystation.peer.v1.Peer.LastOperation:output_type -> waystation.peer.v1.LastOperationResponse
+	69, // 70: waystation.peer.v1.Peer.CountNamespace:output_type -> waystation.peer.v1.CountNamespaceResponse
+	70, // 71: waystation.peer.v1.Peer.AwaitDeletion:output_type -> waystation.peer.v1.AwaitDeletionResponse
+	71, // 72: waystation.peer.v1.Peer.StoredBytes:output_type -> waystation.peer.v1.StoredBytesResponse
+	72, // 73: waystation.peer.v1.Peer.CountGroup:output_type -> waystation.peer.v1.CountGroupResponse
+	73, // 74: waystation.peer.v1.Peer.MarkGroup:output_type -> waystation.peer.v1.MarkGroupResponse
+	74, // 75: waystation.peer.v1.Peer.Activity:output_type -> waystation.peer.v1.ActivityResponse
+	75, // 76: waystation.peer.v1.Peer.Ahead:output_type -> waystation.peer.v1.AheadResponse
+	76, // 77: waystation.peer.v1.Peer.Expedite:output_type -> waystation.peer.v1.ExpediteResponse
+	77, // 78: waystation.peer.v1.Peer.CountGroups:output_type -> waystation.peer.v1.CountGroupsResponse
+	78, // 79: waystation.peer.v1.Peer.RankRepos:output_type -> waystation.peer.v1.RankReposResponse
+	79, // 80: waystation.peer.v1.Peer.SearchRepos:output_type -> waystation.peer.v1.SearchReposResponse
+	80, // 81: waystation.peer.v1.Peer.CountDemand:output_type -> waystation.peer.v1.CountDemandResponse
+	81, // 82: waystation.peer.v1.Peer.SampleFlows:output_type -> waystation.peer.v1.SampleFlowsResponse
+	82, // 83: waystation.peer.v1.Peer.CopyFlows:output_type -> waystation.peer.v1.CopyFlowsResponse
+	83, // 84: waystation.peer.v1.Peer.Inspect:output_type -> waystation.peer.v1.InspectResponse
+	84, // 85: waystation.peer.v1.Peer.ReadSamples:output_type -> waystation.peer.v1.ReadSamplesResponse
+	85, // 86: waystation.peer.v1.Peer.Cancel:output_type -> waystation.peer.v1.CancelResponse
+	86, // 87: waystation.peer.v1.Peer.ConfirmScrub:output_type -> waystation.peer.v1.ConfirmScrubResponse
+	87, // 88: waystation.peer.v1.Peer.DescribeSplit:output_type -> waystation.peer.v1.DescribeSplitResponse
+	88, // 89: waystation.peer.v1.Peer.MeasureSplit:output_type -> waystation.peer.v1.MeasureSplitResponse
+	89, // 90: waystation.peer.v1.Peer.LastTimes:output_type -> waystation.peer.v1.LastTimesResponse
+	90, // 91: waystation.peer.v1.Peer.NoteBackup:output_type -> waystation.peer.v1.NoteBackupResponse
+	47, // [47:92] is the sub-list for method output_type
+	2,  // [2:47] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
 	0,  // [0:2] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

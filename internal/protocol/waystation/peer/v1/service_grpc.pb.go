@@ -61,6 +61,7 @@ const (
 	Peer_Cancel_FullMethodName         = "/waystation.peer.v1.Peer/Cancel"
 	Peer_ConfirmScrub_FullMethodName   = "/waystation.peer.v1.Peer/ConfirmScrub"
 	Peer_DescribeSplit_FullMethodName  = "/waystation.peer.v1.Peer/DescribeSplit"
+	Peer_MeasureSplit_FullMethodName   = "/waystation.peer.v1.Peer/MeasureSplit"
 	Peer_LastTimes_FullMethodName      = "/waystation.peer.v1.Peer/LastTimes"
 	Peer_NoteBackup_FullMethodName     = "/waystation.peer.v1.Peer/NoteBackup"
 )
@@ -171,6 +172,8 @@ type PeerClient interface {
 	ConfirmScrub(ctx context.Context, in *ConfirmScrubRequest, opts ...grpc.CallOption) (*ConfirmScrubResponse, error)
 	// DescribeSplit reports how far the callee has built the children of a partition.
 	DescribeSplit(ctx context.Context, in *DescribeSplitRequest, opts ...grpc.CallOption) (*DescribeSplitResponse, error)
+	// MeasureSplit reports what the callee would need for a doubling of the partitions.
+	MeasureSplit(ctx context.Context, in *MeasureSplitRequest, opts ...grpc.CallOption) (*MeasureSplitResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.
 	LastTimes(ctx context.Context, in *LastTimesRequest, opts ...grpc.CallOption) (*LastTimesResponse, error)
@@ -636,6 +639,16 @@ func (c *peerClient) DescribeSplit(ctx context.Context, in *DescribeSplitRequest
 	return out, nil
 }
 
+func (c *peerClient) MeasureSplit(ctx context.Context, in *MeasureSplitRequest, opts ...grpc.CallOption) (*MeasureSplitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MeasureSplitResponse)
+	err := c.cc.Invoke(ctx, Peer_MeasureSplit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) LastTimes(ctx context.Context, in *LastTimesRequest, opts ...grpc.CallOption) (*LastTimesResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LastTimesResponse)
@@ -762,6 +775,8 @@ type PeerServer interface {
 	ConfirmScrub(context.Context, *ConfirmScrubRequest) (*ConfirmScrubResponse, error)
 	// DescribeSplit reports how far the callee has built the children of a partition.
 	DescribeSplit(context.Context, *DescribeSplitRequest) (*DescribeSplitResponse, error)
+	// MeasureSplit reports what the callee would need for a doubling of the partitions.
+	MeasureSplit(context.Context, *MeasureSplitRequest) (*MeasureSplitResponse, error)
 	// LastTimes returns the last published times of schedules in one partition. The response is empty
 	// unless the callee leads that partition.
 	LastTimes(context.Context, *LastTimesRequest) (*LastTimesResponse, error)
@@ -902,6 +917,9 @@ func (UnimplementedPeerServer) ConfirmScrub(context.Context, *ConfirmScrubReques
 }
 func (UnimplementedPeerServer) DescribeSplit(context.Context, *DescribeSplitRequest) (*DescribeSplitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeSplit not implemented")
+}
+func (UnimplementedPeerServer) MeasureSplit(context.Context, *MeasureSplitRequest) (*MeasureSplitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MeasureSplit not implemented")
 }
 func (UnimplementedPeerServer) LastTimes(context.Context, *LastTimesRequest) (*LastTimesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LastTimes not implemented")
@@ -1654,6 +1672,24 @@ func _Peer_DescribeSplit_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_MeasureSplit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MeasureSplitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).MeasureSplit(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_MeasureSplit_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).MeasureSplit(ctx, req.(*MeasureSplitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_LastTimes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LastTimesRequest)
 	if err := dec(in); err != nil {
@@ -1848,6 +1884,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DescribeSplit",
 			Handler:    _Peer_DescribeSplit_Handler,
+		},
+		{
+			MethodName: "MeasureSplit",
+			Handler:    _Peer_MeasureSplit_Handler,
 		},
 		{
 			MethodName: "LastTimes",

@@ -21,6 +21,113 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type MeasureSplitRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeasureSplitRequest) Reset() {
+	*x = MeasureSplitRequest{}
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeasureSplitRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeasureSplitRequest) ProtoMessage() {}
+
+func (x *MeasureSplitRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeasureSplitRequest.ProtoReflect.Descriptor instead.
+func (*MeasureSplitRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_split_proto_rawDescGZIP(), []int{0}
+}
+
+type MeasureSplitResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// NeededBytes and available_bytes are as in waystation.v1.SplitSpace.
+	NeededBytes    uint64  `protobuf:"varint,1,opt,name=needed_bytes,json=neededBytes,proto3" json:"needed_bytes,omitempty"`
+	AvailableBytes *uint64 `protobuf:"varint,2,opt,name=available_bytes,json=availableBytes,proto3,oneof" json:"available_bytes,omitempty"`
+	// RetentionBytes is the cluster's --retention-bytes. It is 0 if there is no limit, or if the callee has no partition.
+	RetentionBytes uint64 `protobuf:"varint,3,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`
+	// MaxContentBytes is the callee's --max-content-bytes.
+	MaxContentBytes uint64 `protobuf:"varint,4,opt,name=max_content_bytes,json=maxContentBytes,proto3" json:"max_content_bytes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *MeasureSplitResponse) Reset() {
+	*x = MeasureSplitResponse{}
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeasureSplitResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeasureSplitResponse) ProtoMessage() {}
+
+func (x *MeasureSplitResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeasureSplitResponse.ProtoReflect.Descriptor instead.
+func (*MeasureSplitResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_split_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MeasureSplitResponse) GetNeededBytes() uint64 {
+	if x != nil {
+		return x.NeededBytes
+	}
+	return 0
+}
+
+func (x *MeasureSplitResponse) GetAvailableBytes() uint64 {
+	if x != nil && x.AvailableBytes != nil {
+		return *x.AvailableBytes
+	}
+	return 0
+}
+
+func (x *MeasureSplitResponse) GetRetentionBytes() uint64 {
+	if x != nil {
+		return x.RetentionBytes
+	}
+	return 0
+}
+
+func (x *MeasureSplitResponse) GetMaxContentBytes() uint64 {
+	if x != nil {
+		return x.MaxContentBytes
+	}
+	return 0
+}
+
 type DescribeSplitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -29,7 +136,7 @@ type DescribeSplitRequest struct {
 
 func (x *DescribeSplitRequest) Reset() {
 	*x = DescribeSplitRequest{}
-	mi := &file_waystation_peer_v1_split_proto_msgTypes[0]
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -41,7 +148,7 @@ func (x *DescribeSplitRequest) String() string {
 func (*DescribeSplitRequest) ProtoMessage() {}
 
 func (x *DescribeSplitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_split_proto_msgTypes[0]
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -54,7 +161,7 @@ func (x *DescribeSplitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeSplitRequest.ProtoReflect.Descriptor instead.
 func (*DescribeSplitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_split_proto_rawDescGZIP(), []int{0}
+	return file_waystation_peer_v1_split_proto_rawDescGZIP(), []int{2}
 }
 
 // DescribeSplitResponse describes the callee's work on a split. It is empty if the callee has none.
@@ -74,7 +181,7 @@ type DescribeSplitResponse struct {
 
 func (x *DescribeSplitResponse) Reset() {
 	*x = DescribeSplitResponse{}
-	mi := &file_waystation_peer_v1_split_proto_msgTypes[1]
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -86,7 +193,7 @@ func (x *DescribeSplitResponse) String() string {
 func (*DescribeSplitResponse) ProtoMessage() {}
 
 func (x *DescribeSplitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_peer_v1_split_proto_msgTypes[1]
+	mi := &file_waystation_peer_v1_split_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -99,7 +206,7 @@ func (x *DescribeSplitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeSplitResponse.ProtoReflect.Descriptor instead.
 func (*DescribeSplitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_peer_v1_split_proto_rawDescGZIP(), []int{1}
+	return file_waystation_peer_v1_split_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *DescribeSplitResponse) GetGroup() uint32 {
@@ -141,7 +248,14 @@ var File_waystation_peer_v1_split_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_split_proto_rawDesc = "" +
 	"\n" +
-	"\x1ewaystation/peer/v1/split.proto\x12\x12waystation.peer.v1\"\x16\n" +
+	"\x1ewaystation/peer/v1/split.proto\x12\x12waystation.peer.v1\"\x15\n" +
+	"\x13MeasureSplitRequest\"\xd0\x01\n" +
+	"\x14MeasureSplitResponse\x12!\n" +
+	"\fneeded_bytes\x18\x01 \x01(\x04R\vneededBytes\x12,\n" +
+	"\x0favailable_bytes\x18\x02 \x01(\x04H\x00R\x0eavailableBytes\x88\x01\x01\x12'\n" +
+	"\x0fretention_bytes\x18\x03 \x01(\x04R\x0eretentionBytes\x12*\n" +
+	"\x11max_content_bytes\x18\x04 \x01(\x04R\x0fmaxContentBytesB\x12\n" +
+	"\x10_available_bytes\"\x16\n" +
 	"\x14DescribeSplitRequest\"\xa1\x01\n" +
 	"\x15DescribeSplitResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
@@ -163,10 +277,12 @@ func file_waystation_peer_v1_split_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_split_proto_rawDescData
 }
 
-var file_waystation_peer_v1_split_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_waystation_peer_v1_split_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_waystation_peer_v1_split_proto_goTypes = []any{
-	(*DescribeSplitRequest)(nil),  // 0: waystation.peer.v1.DescribeSplitRequest
-	(*DescribeSplitResponse)(nil), // 1: waystation.peer.v1.DescribeSplitResponse
+	(*MeasureSplitRequest)(nil),   // 0: waystation.peer.v1.MeasureSplitRequest
+	(*MeasureSplitResponse)(nil),  // 1: waystation.peer.v1.MeasureSplitResponse
+	(*DescribeSplitRequest)(nil),  // 2: waystation.peer.v1.DescribeSplitRequest
+	(*DescribeSplitResponse)(nil), // 3: waystation.peer.v1.DescribeSplitResponse
 }
 var file_waystation_peer_v1_split_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -181,13 +297,14 @@ func file_waystation_peer_v1_split_proto_init() {
 	if File_waystation_peer_v1_split_proto != nil {
 		return
 	}
+	file_waystation_peer_v1_split_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_split_proto_rawDesc), len(file_waystation_peer_v1_split_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
