@@ -61,7 +61,7 @@ func (c *Config) clusterFlags() *pflag.FlagSet {
 	fs.StringVar(&c.GossipIP, "gossip-advertise", c.GossipIP, "`IP` address at which the other nodes reach gossip, if --advertise may still resolve to an earlier one (default: that of --advertise)")
 	fs.StringVar(&c.Zone, "zone", c.Zone, "`NAME` of this node's failure domain, such as a rack; replicas are spread over zones")
 	fs.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "wait for `N` nodes to create a cluster together; give each of them the same number")
-	fs.IntVar(&c.Partitions, "partitions", c.Partitions, "create a new cluster with `N` partitions; the number cannot be changed later")
+	fs.IntVar(&c.Partitions, "partitions", c.Partitions, "create a new cluster with `N` partitions; 'partitions double' raises the number later")
 	fs.IntVar(&c.Replication, "replication", c.Replication, "keep `N` voting replicas of each partition, once there are enough nodes: 1, 3 or 5")
 	fs.DurationVar(&c.ReplaceAfter, "replace-after", c.ReplaceAfter, "move a node's replicas to other nodes once it has been down for `DURATION`")
 	fs.DurationVar(&c.UnusedGroups, "unused-groups", c.UnusedGroups, "delete a consumer group, with everything that waits for it, once it has had no worker for `DURATION`; 0: never")

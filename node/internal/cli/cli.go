@@ -76,6 +76,7 @@ func commands() []command.Command {
 		{Name: "namespace", Heading: headingCluster, Summary: "create, change, delete, list and show namespaces", Subs: namespaceCommands()},
 		{Name: "nodes", Heading: headingCluster, Args: "", Summary: "show the nodes, replica moves and recent events", Run: runNodes},
 		{Name: "zones", Heading: headingCluster, Summary: "show the zones and the effect of losing each; choose the leaders' zones", Subs: zonesCommands(), Implied: true},
+		{Name: "partitions", Heading: headingCluster, Summary: "show the number of partitions, and double it while the cluster runs", Subs: partitionsCommands(), Implied: true},
 		{Name: "health", Heading: headingCluster, Args: "", Summary: "exit with code 0 if one node is ready, else 1; needs no key or certificate", Local: true, Run: runHealth},
 		{Name: "drain", Heading: headingCluster, Args: "NODE", Summary: "move a node's replicas to the other nodes", Run: runDrain},
 		{Name: "remove", Heading: headingCluster, Args: "NODE", Summary: "remove a node from the cluster permanently", Run: runRemove},

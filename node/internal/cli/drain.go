@@ -41,7 +41,7 @@ func runDrain(ctx context.Context, cmd *command.Invocation) error {
 
 // previewLeaving implements `drain --dry-run` and `remove --dry-run`.
 func previewLeaving(ctx context.Context, cmd *command.Invocation, name string) error {
-	resp, err := describeWholeCluster(ctx, cmd)
+	resp, err := describeWholeCluster(ctx, cmd, "zones")
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ func TestScripts(t *testing.T) {
 				n := fakenode.Start(t)
 				n.Script(fail, input[1:]...)
 				r := cli(t, "input", slices.Concat([]string{"--addr", n.Addr}, more, strings.Fields(input[0]))...)
+				r.err = strings.ReplaceAll(r.err, n.Addr, "ADDR")
 				return r, slices.DeleteFunc(n.Requests(), func(q string) bool { // a call looks for leaders in the background
 					return strings.HasPrefix(input[0], "call ") && strings.HasPrefix(q, "DescribeCluster")
 				})

@@ -105,6 +105,9 @@ func printStatus(w io.Writer, r *waystationv1.DescribeClusterResponse) {
 		fmt.Fprintf(w, "durable copies\t%s\n", copies)
 		fmt.Fprintf(w, "safe to update\t%s\n", safeToUpdateText(r))
 	}
+	if text := doublingText(r.GetDoubling()); text != "" {
+		fmt.Fprintf(w, "doubling\t%s\n", text)
+	}
 	if text := zoneSurvivalText(r); text != "" {
 		fmt.Fprintf(w, "zones\t%s\n", text)
 	}

@@ -32,11 +32,12 @@ func zoneSurvivalText(r *waystationv1.DescribeClusterResponse) string {
 	return command.Printable(r.GetZoneSurvival().GetReason())
 }
 
-// describeWholeCluster describes the cluster. It fails if the key is limited to a namespace, because such a key sees neither versions nor zones.
-func describeWholeCluster(ctx context.Context, cmd *command.Invocation) (*waystationv1.DescribeClusterResponse, error) {
+// describeWholeCluster describes the cluster. It fails if the key is limited to a namespace, because such a key sees no versions,
+// zones or doublings. The last argument names what the command needs.
+func describeWholeCluster(ctx context.Context, cmd *command.Invocation, needed string) (*waystationv1.DescribeClusterResponse, error) {
 	resp, err := cmd.Node.DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
 	if nodes := resp.GetNodes(); len(nodes) > 0 && nodes[0].GetVersion() == "" {
-		return nil, fmt.Errorf("%s: a namespace's key does not see zones: use a key of the whole cluster", cmd.Name())
+		return nil, fmt.Errorf("%s: a namespace's key does not see %s: use a key of the whole cluster", cmd.Name(), needed)
 	}
 	return resp, err
 }
@@ -45,7 +46,7 @@ func runZonesShow(ctx context.Context, cmd *command.Invocation) error {
 	if err := cmd.ParseOnlyFlags("[flags]", ": want one of: show, prefer, drain"); err != nil {
 		return err
 	}
-	resp, err := describeWholeCluster(ctx, cmd)
+	resp, err := describeWholeCluster(ctx, cmd, "zones")
 	if err != nil {
 		return err
 	}
