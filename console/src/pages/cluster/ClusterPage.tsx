@@ -10,6 +10,7 @@ import type { clusterRoute } from "../../routes/cluster";
 import type { Params } from "../../routes/route";
 import { describeCluster, type Cluster } from "../../services/cluster";
 import { viewer } from "../../services/session";
+import { Doubling } from "./Doubling";
 import { Nodes } from "./Nodes";
 import { Partitions } from "./Partitions";
 import { Zones } from "./Zones";
@@ -29,6 +30,7 @@ export function ClusterPage({ node, from }: Params<typeof clusterRoute>) {
                 The cluster's own records are moving: <Text>{cluster.moving}</Text>
               </Notice>
             )}
+            {cluster.doubling && <Doubling doubling={cluster.doubling} />}
             <Nodes cluster={cluster} marked={node} full={full} />
             <Zones cluster={cluster} />
             <Partitions cluster={cluster} from={from} />
