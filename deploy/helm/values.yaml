@@ -27,6 +27,7 @@ bootstrapExpect: 0
 stopped: false
 
 # Further flags of the nodes, without their dashes, such as {partitions: 12, retention: 14d}.
+# The flag partitions counts only for a new cluster. `waystation partitions double` raises the number later.
 settings:
   log-format: json
 

@@ -230,4 +230,6 @@ rm -rf "$tree/8/waystation-data"
 expect 8 restore
 start 8 "$(block restored)"
 restored=$(at 8 'waystation repo acme/api --tls=false') && grep -Eq "^head +$sent\$" <<< "$restored" || fail "the restored node has not all: $restored"
+expect 7 double-partitions 'the cluster has 12 partitions'
+send 9
 say "every block works as it stands (${SECONDS}s)"
