@@ -94,7 +94,7 @@ func runPartitionsDouble(ctx context.Context, cmd *command.Invocation) error {
 	dryRun := cmd.Bool("dry-run", false, "check the nodes' versions and disks, and change nothing")
 	to := cmd.Uint32("to", 0, "expect `N` partitions afterwards, and do nothing if the cluster has that many; makes a script safe to repeat")
 	wait := cmd.Duration("wait", 24*time.Hour, "follow the doubling for up to `DURATION`; 0: do not wait. The doubling continues without this command")
-	if err := cmd.ParseOnlyFlags("[flags]", ""); err != nil {
+	if err := cmd.ParseOnlyFlags("[--dry-run] [flags]", ""); err != nil {
 		return err
 	}
 	if *wait < 0 {
