@@ -147,6 +147,8 @@ type doublingWatcher struct {
 
 func (d *doublingWatcher) follow(ctx context.Context, node waystationv1.WaystationClient, wait time.Duration) error {
 	const continues = "the doubling continues: see `partitions show`, or `partitions stop`"
+	ctx, stop := command.UntilFirstSignal(ctx)
+	defer stop()
 	switch unfinished, err := followCluster(ctx, d.cmd, node, wait, d.report); {
 	case ctx.Err() != nil && (unfinished != nil || err != nil):
 		return fmt.Errorf("partitions double: interrupted, but %s", continues)
