@@ -47,8 +47,8 @@ type Splitter struct {
 // Without a notification, Run looks for work after these times.
 const busyInterval, idleInterval = 100 * time.Millisecond, 5 * time.Second
 
-// New returns a Splitter. It deletes the children that an earlier process has left unfinished, so it must be called before any
-// partition's replica starts.
+// New returns a Splitter. It deletes the children that an earlier process has left unfinished, and the rest of any replica that
+// it had begun to delete. So it must be called before any partition's replica starts.
 func New(cfg Config) (*Splitter, error) {
 	records, err := cfg.Log.Replicas()
 	if err != nil {
@@ -58,6 +58,9 @@ func New(cfg Config) (*Splitter, error) {
 		if r.Group == meta.MetaGroup {
 			continue
 		}
+		if r.State == storage.ReplicaTombstone {
+			err = errors.Join(err, finishDeletion(cfg.Log, cfg.State, r.Group))
+		}
 		for _, child := range cfg.Relay.Layout().Children(meta.PartitionOf(r.Group)) {
 			if !hasRecord(records, meta.RaftGroupOf(child)) {
 				err = errors.Join(err, Wipe(cfg.State, child))
@@ -65,6 +68,23 @@ func New(cfg Config) (*Splitter, error) {
 		}
 	}
 	return &Splitter{cfg: cfg, wakeup: make(chan struct{}, 1)}, err
+}
+
+// finishDeletion deletes the records and entries that a crash has left behind a tombstone. The engine does that only when the group
+// gets a new replica on this node, which a retired parent never does.
+func finishDeletion(log *raftlog.Log, state *storage.State, g storage.RaftGroupID) error {
+	if err := Wipe(state, meta.PartitionOf(g)); err != nil {
+		return err
+	}
+	if _, last := log.Bounds(g); last == 0 {
+		return nil
+	}
+	entries := log.NewBatch()
+	entries.DropGroup(g)
+	if err := entries.Commit(true); err != nil {
+		return fmt.Errorf("delete the log of group %d: %w", g, err)
+	}
+	return nil
 }
 
 func hasRecord(records []storage.ReplicaRecord, g storage.RaftGroupID) bool {
