@@ -96,11 +96,11 @@ agent-hook-time: ## Time the installed hook of a coding agent, RUNS=500 times a 
 MINUTES ?= 5
 EVENTS  ?= 8000
 
-sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; MANAGED=1 uses namespaces, seeks and schedules in every seed; COSTLY=1 also newest only, limits and live output; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard; ZONES=1 puts the nodes into distant zones
-	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones)
+sim: ## Simulate clusters on all cores; SEEDS=1000, random unless FIRST=N; MANAGED=1 uses namespaces, seeks and schedules in every seed; COSTLY=1 also newest only, limits and live output; FLIPS=1 adds bit flips; POLICIES=1 adds block, park, redrive and discard; ZONES=1 puts the nodes into distant zones; SPLITS=1 splits partitions in every seed
+	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -seeds $(or $(SEEDS),1000) -first $(or $(FIRST),0) -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)
 
 sim-time: ## Simulate clusters with random seeds for MINUTES=5
-	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones)
+	go test ./systemtest/sim -run '^TestSeeds$$' -v -timeout 0 -for $(MINUTES)m -events $(EVENTS) $(if $(MANAGED),-managed) $(if $(COSTLY),-costly) $(if $(FLIPS),-flips) $(if $(POLICIES),-policies) $(if $(ZONES),-zones) $(if $(SPLITS),-splits)
 
 sim-placement: ## Place PARTITIONS=1024 on NODES=300 in three zones, lose a zone, and print the rounds, moves and cost
 	go test ./cluster/placement -run '^TestLostZoneAtScale$$' -v -count 1 -nodes $(or $(NODES),300) -partitions $(or $(PARTITIONS),1024)
@@ -111,7 +111,7 @@ sim-gossip: ## Simulate gossip between NODES=300 in three zones, and print how l
 sim-traffic: ## Count the messages between NODES=30 whole nodes in memory, idle and with one worker and one sender
 	go test -C systemtest/whole -count=1 -run '^TestTraffic$$' -timeout 0 -nodes $(or $(NODES),30)
 
-sim-planted: ## Break the rules of docs/internals/replication.md on purpose and show how the simulator finds each; KEEP=300 rewrites the scripts
+sim-planted: ## Break the rules of docs/internals/replication.md and splits.md on purpose and show how the simulator finds each; KEEP=300 rewrites the scripts
 	go test -tags planted ./systemtest/sim -run '^TestPlanted$$' -v -timeout 0 -keep $(or $(KEEP),0)
 
 planted: ## Break each promise in a copy of the tree and check that a test fails

@@ -18,7 +18,7 @@ func (m *Machine) Apply(index, term uint64, data []byte, eff *Effects) error {
 	if m.state.Applied != 0 && index != m.state.Applied+1 {
 		return fmt.Errorf("apply entry %d: out of order, the last applied entry is %d", index, m.state.Applied)
 	}
-	if _, sealed := m.Sealed(); sealed {
+	if _, sealed := m.Sealed(); sealed && !invariant.Broken(invariant.SealIgnored) {
 		eff.Results.Void = true
 		m.storeApplied(index, eff)
 		return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/invariant"
 )
 
 // splitRule says what a split does with a record.
@@ -28,6 +29,9 @@ const (
 func splitRuleOf(key []byte) (rule splitRule, repoAt int) {
 	if len(key) < 3 {
 		return unclassified, 0
+	}
+	if invariant.Broken(invariant.SplitLosesIDs) && key[2] == record.TableID {
+		return toNeither, 0
 	}
 	switch key[2] {
 	case record.TableMeta:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waystation/waystation/internal/invariant"
 	"github.com/waystation/waystation/internal/protocol/partition"
 	"github.com/waystation/waystation/storage"
 )
@@ -150,6 +151,9 @@ func (c *stateChange) retireParent(v *View) {
 	for _, child := range v.Cluster.Layout().Children(PartitionOf(parent)) {
 		if p, _ := c.next.Placement(RaftGroupOf(child)); p.Term == 0 {
 			return
+		}
+		if invariant.Broken(invariant.RetireEarly) {
+			break
 		}
 	}
 	for _, r := range v.RaftGroupReplicas(parent) {

@@ -1,6 +1,6 @@
 // Package invariant defines deliberate bugs, to show that the simulator detects each of them. Each bug breaks a rule of
-// docs/internals/replication.md. One bug is active at a time. The bugs need the build tag "planted", which no released binary has. Without
-// that tag, [Broken] is always false, and the compiler removes the code of the bugs. This file lists the bugs.
+// docs/internals/replication.md or splits.md. One bug is active at a time. The bugs need the build tag "planted", which no released binary
+// has. Without that tag, [Broken] is always false, and the compiler removes the code of the bugs. This file lists the bugs.
 package invariant
 
 // Bug names a deliberate violation of one rule.
@@ -38,4 +38,10 @@ const (
 	CancelKeepsLease Bug = "cancel-keeps-lease"
 	// MarkLeavesLane is a bug in a seek or purge: the repository stays leased or blocked until background work clears that state.
 	MarkLeavesLane Bug = "mark-leaves-lane"
+	// SealIgnored lets a partition go on applying commands after its seal.
+	SealIgnored Bug = "seal-ignored"
+	// RetireEarly deletes a split partition without waiting for its upper child to commit an entry.
+	RetireEarly Bug = "retire-early"
+	// SplitLosesIDs copies the table of packet ids to neither child of a split (P3).
+	SplitLosesIDs Bug = "split-loses-ids"
 )

@@ -73,6 +73,26 @@ const (
 	sharedLimitReached
 	formerMemberCounted
 	tenantLimitReached
+	runSplit
+	partitionSplit
+	sealedAmidFaults
+	splitAmidFaults
+	splitMetFault
+	splitMetCrash
+	splitMetLoss
+	splitMetSnapshot
+	splitMetMove
+	childrenCaughtUp
+	childrenOutdated
+	childrenBuiltLate
+	crashedAtBirth
+	childWiped
+	sealInstalled
+	voidAfterSeal
+	missedTwoSplits
+	leaseInherited
+	chargeInherited
+	loanCleared
 	actionCount
 )
 
@@ -139,6 +159,27 @@ var actionNames = [actionCount]string{
 	sharedLimitReached:   "grants that used up a shared limit together with another group",
 	formerMemberCounted:  "grants in a window with those of a former member",
 	tenantLimitReached:   "grants that used up a tenant's limit",
+
+	runSplit:          "seeds that split a partition",
+	partitionSplit:    "splits",
+	sealedAmidFaults:  "splits sealed before the faults ended",
+	splitAmidFaults:   "splits finished before the faults ended",
+	splitMetFault:     "splits that met a crash or a lost message, between the seal and the end of the parent",
+	splitMetCrash:     "splits that met a crash",
+	splitMetLoss:      "splits that met a lost message or a cut link",
+	splitMetSnapshot:  "splits that met a snapshot",
+	splitMetMove:      "splits that met a move",
+	childrenCaughtUp:  "rounds in which children caught up",
+	childrenOutdated:  "children deleted after an erase or a snapshot",
+	childrenBuiltLate: "children built only after the seal",
+	crashedAtBirth:    "crashes between the steps that start children",
+	childWiped:        "unfinished children deleted at a start",
+	sealInstalled:     "seals that arrived in a snapshot",
+	voidAfterSeal:     "entries ignored after a seal",
+	missedTwoSplits:   "nodes that were down during two splits",
+	leaseInherited:    "leases that were open at a seal",
+	chargeInherited:   "charges from before a split that counted for another partition's grant",
+	loanCleared:       "commands that cleared the loan of a split partition",
 }
 
 // actions counts each action.
@@ -174,12 +215,12 @@ const seedsForAllActions = 1000
 // report prints the counts of a run of many seeds, and fails if a feature never acted.
 func (a *actions) report(t *testing.T, seeds int) {
 	t.Helper()
-	if *flipFlag || *zoneFlag {
+	if *flipFlag || *zoneFlag && !*splitFlag {
 		return // no seed was managed
 	}
 	for i, n := range a {
 		fmt.Printf("%8d %s\n", n, actionNames[i])
-		if n == 0 && seeds >= seedsForAllActions {
+		if n == 0 && seeds >= seedsForAllActions && !*splitFlag {
 			t.Errorf("%d seeds had no %s", seeds, actionNames[i])
 		}
 	}

@@ -22,17 +22,25 @@ const (
 
 // seedSettings returns the settings for a seed of TestSeeds. About half of the seeds add a simulated operator ("managed"), and a third of
 // those also use limits and superseding ("costly"). Seeds that corrupt the disk get neither, because their checks read the stored state.
+// Partitions are split in the costly seeds that reach level 15, and in half of the other managed seeds.
 func seedSettings(seed uint64) settings {
 	s := newSettings(seed)
 	switch {
+	case *zoneFlag && *splitFlag:
+		return s.managed().zoned().splitting()
 	case *zoneFlag:
 		return s.zoned()
-	case s.Flips > 0 || !*managedFlag && !*costlyFlag && rand.New(rand.NewPCG(seed, 12)).IntN(2) != 0:
+	case s.Flips > 0 || !*managedFlag && !*costlyFlag && !*splitFlag && rand.New(rand.NewPCG(seed, 12)).IntN(2) != 0:
 		return s
 	case *costlyFlag || rand.New(rand.NewPCG(seed, 16)).IntN(3) == 0:
-		return s.managed().costly()
+		s = s.managed().costly()
+	default:
+		s = s.managed()
 	}
-	return s.managed()
+	if *splitFlag || s.Tenants > 0 || s.Costly == 0 && rand.New(rand.NewPCG(seed, 23)).IntN(2) == 0 {
+		return s.splitting()
+	}
+	return s
 }
 
 // managed returns s for a managed run. It has few partitions, so that each gets many entries.

@@ -1,9 +1,13 @@
 package sim
 
-import "github.com/waystation/waystation/storage"
+import (
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/storage"
+)
 
 // clientRequest is a request from a client to the leader of its partition.
 type clientRequest struct {
+	repo   string // "": the request is for all repositories
 	serve  func(d *partitionLeader)
 	refuse func() // called if the node is not the leader
 }
@@ -24,7 +28,7 @@ func (s *clientStream) queueReply(take func()) {
 	}
 }
 
-// client is the connection state that producers and workers share. It talks to one partition.
+// client is the connection state that producers and workers share. It talks to one of the first partitions, or to its heirs.
 type client struct {
 	w              *world
 	name           string
@@ -74,13 +78,35 @@ func (c *client) deliverRequest(which int) bool {
 		} else {
 			s.requests = nil
 		}
-	case n.proc.group(c.group) == nil || n.proc.group(c.group).leader == nil:
+	case !c.route(n.proc, r):
 		s.queueReply(r.refuse)
-	default:
-		r.serve(n.proc.group(c.group).leader)
 	}
 	return true
 }
+
+// route serves a request in the partitions that the node's layout names, and reports whether any of them has a leader. A client has
+// only one stream, so after a split the node forwards to the leaders on other nodes. That takes no time.
+func (c *client) route(l *process, r clientRequest) (served bool) {
+	w, layout := c.w, l.layout()
+	for _, heir := range layout.Heirs(partitionOf(c.group)) {
+		id := meta.RaftGroupOf(heir)
+		if r.repo != "" && w.heirIn(layout, c.group, r.repo) != id {
+			continue
+		}
+		g := l.group(id)
+		if id != c.group && (g == nil || g.leader == nil) {
+			g = w.newestLeader(int(id))
+		}
+		if g != nil && g.leader != nil && w.areLinked(l.id, g.proc.id) {
+			r.serve(g.leader)
+			served = true
+		}
+	}
+	return served
+}
+
+// nearest returns the partition to whose leader the client connects.
+func (c *client) nearest() int { return int(c.w.lowestHeir(c.group)) }
 
 // deliverReply delivers the oldest reply to the client.
 func (c *client) deliverReply() bool {
@@ -96,11 +122,11 @@ func (c *client) deliverReply() bool {
 // findLeader reconnects to the newest leader, as a real client does by following leader hints.
 func (c *client) findLeader() {
 	for i := 1; i <= c.w.settings.Nodes; i++ {
-		g := c.w.group(i, int(c.group))
+		g := c.w.group(i, c.nearest())
 		if g == nil || g.leader == nil || c.stream.node == i {
 			continue
 		}
-		if old := c.w.group(c.stream.node, int(c.group)); old == nil || old.leader == nil || old.leaderTerm < g.leaderTerm {
+		if old := c.w.group(c.stream.node, c.nearest()); old == nil || old.leader == nil || old.leaderTerm < g.leaderTerm {
 			c.reconnect(i)
 		}
 	}

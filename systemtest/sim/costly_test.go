@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"math"
@@ -202,6 +203,9 @@ func (d *partitionLeader) sendUnordered(n uint64) bool {
 	}
 	w := d.g.w
 	names := slices.DeleteFunc(w.liveRepos(int(d.g.id)), func(repo string) bool { return !isUnordered(repo) })
+	if len(names) == 0 {
+		return false
+	}
 	repo := names[n%uint64(len(names))]
 	if w.unordered[repo] == nil {
 		w.unordered[repo] = w.newCostlyPacket(d.g.id, repo, "an unordered sender", newRand(n))
@@ -225,8 +229,8 @@ func (w *world) finishCostly(do func(op) error) error {
 		return err
 	}
 	for i := 1; i < len(w.nodes); i++ {
-		for n := range 4 * w.settings.Groups {
-			if err := do(op{kind: opSendUnordered, a: i, b: 1 + n/4, n: uint64(n)}); err != nil {
+		for n := range 4 * len(w.partitions()) {
+			if err := do(op{kind: opSendUnordered, a: i, b: int(w.partitions()[n/4]), n: uint64(n)}); err != nil {
 				return err
 			}
 		}
@@ -250,14 +254,14 @@ func (w *world) expireAll(do func(op) error) error {
 			return err
 		}
 		why = ""
-		for g := storage.RaftGroupID(1); int(g) <= w.settings.Groups && why == ""; g++ {
-			why = w.oracle.groups[g].leftoverCostly(w, g)
+		for _, g := range w.partitions() {
+			why = cmp.Or(why, w.oracle.groups[g].leftoverCostly(w, g))
 		}
 		if why == "" {
 			return nil
 		}
 		records := 0
-		for g := storage.RaftGroupID(1); int(g) <= w.settings.Groups; g++ {
+		for _, g := range w.partitions() {
 			records += len(w.oracle.groups[g].kv)
 		}
 		if records < fewest {

@@ -88,7 +88,7 @@ func (d *partitionLeader) queueFilterCommand(n uint64, r *rand.Rand) bool {
 		action: repository.DeadAction(1 + r.IntN(2)), limit: 1 + r.IntN(4),
 		filter: repository.DeadFilter{Group: repository.GroupID(1 + r.IntN(int(w.newestGroup))), Tag: n},
 	}
-	if r.IntN(2) == 0 {
+	if r.IntN(2) == 0 && len(names) > 0 {
 		o.filter.Repo = []byte(names[r.IntN(len(names))])
 	}
 	if r.IntN(3) == 0 {

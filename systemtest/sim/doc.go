@@ -15,6 +15,8 @@
 // See catalog_test.go for these runs, and oraclemanaged_test.go for their checks. A third of the managed runs are also "costly"
 // runs, which use the features of level 11: see costly_test.go. Those at level 15 also share limits and limit tenants: see sharedlimit_test.go.
 //
+// Some managed runs are also "splitting" runs at level 16, in which partitions are split among all the faults: see split_test.go.
+//
 // In a zoned run (zone_test.go), messages between zones are delayed, and zones and links fail. Such a run also changes which zones are preferred or drained.
 //
 // Start with the function `run` in run_test.go. op_test.go lists the ops, and world_test.go dispatches them. The checks begin in

@@ -21,6 +21,7 @@ type driver struct {
 	hangRate                   float64 // probability that a worker starts to hang
 	falseExitRate              float64 // probability that a running node is reported as exited
 	leaderHintRate             float64 // probability that a client goes straight to the leader
+	pace                       splitPace
 }
 
 func newDriver(w *world) *driver {
@@ -98,6 +99,9 @@ func newDriver(w *world) *driver {
 		d.weights[opZoneFault], d.weights[opSetZones] = 0.5*math.Exp(-3*z.Float64()), 0.3*math.Exp(-2*z.Float64())
 		d.weights[opTick] *= 4 // tick more often, because messages between zones arrive only after a delay
 	}
+	if w.settings.Splits > 0 {
+		d.planSplits()
+	}
 	d.weights[opReconnect] = 2 * d.weights[opCut]
 	if d.weights[opTruncate] > 0 {
 		d.weights[opSpill], d.weights[opFlush] = max(d.weights[opSpill], 4), max(d.weights[opFlush], 1)
@@ -126,6 +130,20 @@ func (d *driver) randomKind() opKind {
 
 func (d *driver) randomNode() int { return 1 + d.r.IntN(d.w.settings.Nodes) }
 
+// randomPartition returns the raft group of a live partition.
+func (d *driver) randomPartition() int {
+	l := d.w.layout()
+	return 1 + l.Splits + d.r.IntN(l.Count())
+}
+
+// randomGroup returns a raft group that may run on a node. After a split, that includes a parent which only this node still has.
+func (d *driver) randomGroup(l *process) int {
+	if d.w.layout().Splits > 0 && len(l.groups) > 0 {
+		return int(oneOf(d.r, l.groups...).id)
+	}
+	return d.r.IntN(d.w.settings.Groups + 1)
+}
+
 // next chooses an op that is likely to be possible.
 func (d *driver) next() op {
 	w, r := d.w, d.r
@@ -135,11 +153,17 @@ func (d *driver) next() op {
 	if r.Float64() < d.stallRate {
 		d.slowDiskUntil[d.randomNode()] = w.steps + r.IntN(4000)
 	}
+	if a := w.settings.Absent; w.isKeptDown(a) && w.nodes[a].proc != nil {
+		return op{kind: opCrash, a: a, n: r.Uint64()}
+	}
 	for attempt := 1; ; attempt++ {
 		if attempt%maxImpossibleOps == 0 {
 			clear(d.pausedUntil) // pauses end by step count, which stands still if all nodes are paused
 		}
 		o := op{kind: d.randomKind(), a: d.randomNode(), n: 1}
+		if w.settings.Splits > 0 {
+			o.kind = d.paceSplits(o.kind)
+		}
 		if !d.fill(&o) {
 			continue
 		}
@@ -217,7 +241,7 @@ func (d *driver) fill(o *op) bool {
 		o.b, o.n = 1+r.IntN(w.settings.Groups), r.Uint64()
 		return w.nodes[o.a].member
 	case opStart:
-		return proc == nil && w.nodes[o.a].member
+		return proc == nil && w.nodes[o.a].member && !w.isKeptDown(o.a)
 	case opClock:
 		ms := int64(math.Exp(r.Float64()*15)) * int64(1-2*r.IntN(2)) // up to 54 minutes
 		o.n = uint64(ms + 1<<32)
@@ -226,13 +250,16 @@ func (d *driver) fill(o *op) bool {
 	if proc == nil || !d.awake(o.a) {
 		return false
 	}
-	o.b = r.IntN(w.settings.Groups + 1)
+	o.b = d.randomGroup(proc)
 	if o.kind == opPropose {
-		o.b = 1 + r.IntN(w.settings.Groups)
+		o.b = d.randomPartition()
 	}
 	g := w.group(o.a, o.b)
 	switch o.kind {
-	case opReconcile:
+	case opAskForSplits:
+		o.b = int(oneIf(proc.store.View().Cluster.WantsSplit())) // withdraw the request, but rarely
+		return w.steps >= d.pace.askFrom && w.layout().Splits < w.settings.Splits && (o.b == 0 || r.IntN(200) == 0)
+	case opReconcile, opSplit:
 		o.b, o.n = 0, 5
 		if d.weights[opCrash] > 0 {
 			o.n = r.Uint64()
@@ -323,7 +350,7 @@ func (d *driver) fill(o *op) bool {
 
 // fillManaged chooses a leader for the operator or for maintenance. Sometimes it is a deposed one.
 func (d *driver) fillManaged(o *op) bool {
-	o.b, o.n = 1+d.r.IntN(d.w.settings.Groups), d.r.Uint64()
+	o.b, o.n = d.randomPartition(), d.r.Uint64()
 	if o.kind == opMaintain {
 		o.n = oneOf[uint64](d.r, 1, 2, 3, 5, 9, 20, 50)
 	}
@@ -396,7 +423,7 @@ func (d *driver) fillClient(o *op) bool {
 	if o.a >= len(w.producers) && d.workerSilent(o) {
 		return false
 	}
-	if o.kind != opReply && o.kind != opBreakStream && o.kind != opRestart && d.w.newestLeader(int(c.group)) == nil && r.IntN(10) > 0 {
+	if o.kind != opReply && o.kind != opBreakStream && o.kind != opRestart && d.w.newestLeader(c.nearest()) == nil && r.IntN(10) > 0 {
 		return false // no leader: the client backs off
 	}
 	switch o.kind {
@@ -411,7 +438,7 @@ func (d *driver) fillClient(o *op) bool {
 			o.b = 1 + r.IntN(len(c.brokenStreams))
 			return d.awake(c.brokenStreams[o.b-1].node)
 		}
-		if g := d.w.newestLeader(int(c.group)); g != nil && g.proc.id != c.stream.node && r.Float64() < d.leaderHintRate {
+		if g := d.w.newestLeader(c.nearest()); g != nil && g.proc.id != c.stream.node && r.Float64() < d.leaderHintRate {
 			*o = op{kind: opBreakStream, a: o.a, b: g.proc.id} // follow a leader hint
 			return true
 		}

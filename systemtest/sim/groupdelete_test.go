@@ -97,6 +97,9 @@ func groupOf(key string) repository.GroupID {
 // leftoverKeys describes the keys of deleted groups that remain in a partition's state. It returns
 // "" if there are none.
 func (t *groupModel) leftoverKeys(w *world, g int) string {
+	if len(w.deletedGroups) == 0 {
+		return ""
+	}
 	n, first := 0, ""
 	for key := range t.kv {
 		if w.deletedGroups[groupOf(key)] == 0 {

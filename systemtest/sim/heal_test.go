@@ -26,7 +26,7 @@ func (w *world) heal() error {
 		w.linkDown[i] = false
 	}
 	for i := 1; i < len(w.nodes); i++ {
-		if w.nodes[i].proc == nil {
+		if w.nodes[i].proc == nil && !w.isKeptDown(i) {
 			if err := do(op{kind: opStart, a: i}); err != nil {
 				return err
 			}
@@ -34,6 +34,9 @@ func (w *world) heal() error {
 	}
 	if w.catalog != nil {
 		w.catalog.heal()
+	}
+	if err := w.splitWithoutAbsent(do); err != nil {
+		return err
 	}
 	for _, c := range w.clients {
 		c.healing, c.brokenStreams = true, nil
@@ -90,7 +93,8 @@ func (w *world) finish(do func(op) error) error {
 // verifyAll reads the state and some payloads of every replica, to detect remaining corruption.
 func (w *world) verifyAll(do func(op) error) error {
 	for i := 1; i < len(w.nodes); i++ {
-		for g := 0; g <= w.settings.Groups; g++ {
+		for _, id := range w.placedGroups() {
+			g := int(id)
 			if w.group(i, g) == nil {
 				continue
 			}
@@ -139,7 +143,7 @@ func (w *world) boot() error {
 
 // unplacedGroup describes a raft group that does not match the placement map yet, or returns "".
 func (w *world) unplacedGroup() string {
-	for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
+	for _, g := range w.placedGroups() {
 		if why := w.confMismatch(g); why != "" {
 			return why
 		}
@@ -156,9 +160,9 @@ func (w *world) tickAll(do func(op) error) error {
 		if err := do(op{kind: opTick, a: i}); err != nil {
 			return err
 		}
-		for g := 0; g <= w.settings.Groups; g++ {
+		for _, g := range w.placedGroups() {
 			for _, o := range []op{{kind: opMove, n: 100}, {kind: opMaintain, n: 100}, {kind: opDeadLetter, c: 1, n: uint64(w.steps)}} {
-				if o.a, o.b = i, g; w.settings.Policies == 0 && o.kind == opDeadLetter {
+				if o.a, o.b = i, int(g); w.settings.Policies == 0 && o.kind == opDeadLetter {
 					continue
 				}
 				if err := do(o); err != nil {
@@ -166,7 +170,7 @@ func (w *world) tickAll(do func(op) error) error {
 				}
 			}
 		}
-		for _, k := range []opKind{opReconcile, opPlace} {
+		for _, k := range w.nodeChores() {
 			if err := do(op{kind: k, a: i, n: 5}); err != nil {
 				return err
 			}
@@ -178,6 +182,14 @@ func (w *world) tickAll(do func(op) error) error {
 		}
 	}
 	return w.drainAll(do)
+}
+
+// nodeChores returns the periodic work of a node.
+func (w *world) nodeChores() []opKind {
+	if w.settings.Splits > 0 && w.catalog.healing {
+		return []opKind{opAskForSplits, opSplit, opReconcile, opPlace}
+	}
+	return []opKind{opReconcile, opPlace}
 }
 
 // finishJoins retries the join of each node that was admitted but never got the reply.
@@ -343,13 +355,16 @@ func (w *world) unfinishedWork() string {
 	if why := w.unsettledZones(); why != "" {
 		return why
 	}
-	for g := 1; g <= w.settings.Groups && len(w.deletedGroups) > 0; g++ {
-		if why := w.oracle.groups[storage.RaftGroupID(g)].leftoverKeys(w, g); why != "" {
+	if why := w.unfinishedSplit(); why != "" {
+		return why
+	}
+	for _, g := range w.partitions() {
+		if why := w.oracle.groups[g].leftoverKeys(w, int(g)); why != "" {
 			return why
 		}
 	}
-	for g := 0; g <= w.settings.Groups; g++ {
-		if why := w.laggingReplica(g); why != "" {
+	for _, g := range w.placedGroups() {
+		if why := w.laggingReplica(int(g)); why != "" {
 			return why
 		}
 	}
@@ -361,8 +376,8 @@ func (w *world) unfinishedWork() string {
 
 // unsettledPacket returns a description of a packet that some group still has to settle. It returns "" if there is no such packet.
 func (w *world) unsettledPacket() string {
-	for g := 1; g <= w.settings.Groups; g++ {
-		if repo, seq := w.oracle.groups[storage.RaftGroupID(g)].firstUnsettled(w, g); repo != "" {
+	for _, g := range w.partitions() {
+		if repo, seq := w.oracle.groups[g].firstUnsettled(w, int(g)); repo != "" {
 			return fmt.Sprintf("packet %d of %s is not settled", seq, repo)
 		}
 	}

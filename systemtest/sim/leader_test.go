@@ -24,6 +24,7 @@ type partitionLeader struct {
 	groups         []repository.GroupConfig // the groups that commands will create
 	configured     bool
 	maintaining    bool // a maintenance command is pending
+	sealing        bool // a seal is pending
 	leaseTable
 	managedLeader
 }
@@ -71,6 +72,7 @@ type proposedEntry struct {
 func newLeader(g *raftGroup, term uint64) *partitionLeader {
 	d := &partitionLeader{g: g, term: term, repos: map[string]*repoActor{}}
 	d.schedulers = map[uint32]*maintenance.Scheduler{}
+	d.reported = map[heirReport]bool{}
 	// An earlier leader's clock may have been ahead, and log time must not decrease.
 	g.proc.clock.Raise(g.part.machine.LogTime() * int64(time.Millisecond))
 	d.loadLeases()

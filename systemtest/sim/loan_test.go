@@ -18,6 +18,7 @@ type loanMessage struct {
 	to     storage.RaftGroupID
 	lend   *repository.Lend
 	borrow repository.Borrow
+	audit  bool // the home asks for a report about borrow.Group
 }
 
 // These are the possible fates of a message that borrows or lends a part of a group's limits.
@@ -49,6 +50,9 @@ func (w *world) deliverLoan(at, fate, node int) bool {
 	}
 	switch {
 	case g == nil || fate == loanLost || !g.leader.costlyLevel():
+	case x.audit:
+		g.leader.askHome(x.borrow.Group, 0, 0)
+	case x.lend != nil && !g.proc.layout().IsLive(x.lend.Partition): // the home refuses it
 	case x.lend != nil:
 		g.leader.lend(x.lend)
 	default:
@@ -62,6 +66,9 @@ func (d *partitionLeader) lend(x *repository.Lend) {
 	d.submit(func(b *repository.EntryBuilder) { b.AddLend(x) }, func(e *entryCheck) { e.learnHold(x.Group, x.Loan.Hold) }, func(res *repository.Results) {
 		if res == nil {
 			return
+		}
+		if c, _ := d.g.part.machine.GroupByID(x.Group); c.Joins == x.Loan.Joins {
+			d.reported[heirReport{poolMemberOf(&c), x.Partition}] = true
 		}
 		answer, err := d.g.part.machine.Lender(x.Group, x.Partition, w.logNow(d.g))
 		w.must(err)
@@ -88,6 +95,9 @@ func (d *partitionLeader) askHome(id repository.GroupID, packets, cost uint64) {
 	a, limited := d.g.part.machine.Allowance(id, w.logNow(d.g))
 	if !limited {
 		return
+	}
+	if t := w.oracle.groups[d.g.id].managed; int(d.g.id) > w.settings.Groups { // a child reports its debt as of this time
+		t.surveyedMs = max(t.surveyedMs, w.logNow(d.g))
 	}
 	x := &repository.Lend{Group: id, Partition: partitionOf(d.g.id), Loan: a.Loan, Used: a.Used}
 	for r := range w.resources() {
@@ -121,11 +131,43 @@ func (d *partitionLeader) giveBack() {
 	}
 }
 
+// heirReport says that the home has recorded a partition's use of a group's limits.
+type heirReport struct {
+	poolMember
+	partition repository.PartitionID
+}
+
+// clearRetiredLoans ends the loans of split partitions once all their heirs have reported, as actors/delivery/lender_heirs.go does.
+func (d *partitionLeader) clearRetiredLoans() {
+	w, m, layout := d.g.w, d.g.part.machine, d.g.proc.layout()
+	if layout.Splits == 0 || w.catalog.healing && w.unsettledPacket() == "" {
+		return
+	}
+	for _, c := range m.Groups() {
+		home, err := m.Home(c.ID, w.logNow(d.g))
+		w.must(err)
+		for id := range layout.NextParent() {
+			loan, debt := home.Account(id)
+			if c.Pool().HomeIn(layout) != partitionOf(d.g.id) || loan.Share() == (repository.Amount{}) && debt == (repository.Amount{}) {
+				continue
+			}
+			silent := slices.DeleteFunc(layout.Heirs(id), func(heir repository.PartitionID) bool { return d.reported[heirReport{poolMemberOf(&c), heir}] })
+			for _, heir := range silent {
+				w.sendLoan(loanMessage{to: storage.RaftGroupID(heir) + 1, audit: true, borrow: repository.Borrow{Group: c.ID}})
+			}
+			if loan.Returned = loan.Lent; len(silent) == 0 {
+				w.acted[loanCleared]++
+				d.lend(&repository.Lend{Group: c.ID, Partition: id, Loan: loan})
+			}
+		}
+	}
+}
+
 // spreadHolds tells the other partitions that a worker has asked to pause deliveries to the given groups.
 func (d *partitionLeader) spreadHolds(groups []repository.GroupID) {
 	for _, id := range groups {
 		a, _ := d.g.part.machine.Allowance(id, 0)
-		for to := storage.RaftGroupID(1); int(to) <= d.g.w.settings.Groups; to++ {
+		for _, to := range d.g.w.partitions() {
 			if to != d.g.id {
 				d.g.w.sendLoan(loanMessage{to: to, borrow: repository.Borrow{Group: id, Loan: repository.Loan{Hold: a.Loan.Hold}, Keep: repository.KeepAll}})
 			}

@@ -36,9 +36,9 @@ func (w *world) finishManaged(do func(op) error) error {
 
 // verifyManaged checks all counts and all payloads of every replica that is up to date.
 func (w *world) verifyManaged(op) bool {
-	for g := 1; g <= w.settings.Groups; g++ {
-		for _, r := range w.oracle.view.DesiredReplicas(storage.RaftGroupID(g)) {
-			x := w.group(w.machineOf(r.Node), g)
+	for _, g := range w.partitions() {
+		for _, r := range w.oracle.view.DesiredReplicas(g) {
+			x := w.group(w.machineOf(r.Node), int(g))
 			w.oracle.verify(x)
 			w.oracle.checkPackets(x, namespace.Default)
 			w.oracle.checkPackets(x, w.catalog.second())
@@ -96,7 +96,7 @@ func (w *world) unfinishedManaged() string {
 	if marks := w.catalog.marks; len(marks) > 0 {
 		return fmt.Sprintf("the mark %+v is not confirmed", marks[0].mark)
 	}
-	for g := storage.RaftGroupID(1); int(g) <= w.settings.Groups; g++ {
+	for _, g := range w.partitions() {
 		t := w.oracle.groups[g]
 		for _, check := range []func(*world, storage.RaftGroupID) string{t.behindCatalog, t.unfinishedSchedule, t.leftoverNamespace, t.leftoverPacket} {
 			if why := check(w, g); why != "" {

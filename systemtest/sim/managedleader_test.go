@@ -14,6 +14,7 @@ import (
 type managedLeader struct {
 	syncing    int                               // commands of syncCatalog without a result
 	scheduling int                               // commands of runSchedules without a result
+	reported   map[heirReport]bool               // see clearRetiredLoans
 	schedulers map[uint32]*maintenance.Scheduler // by their limit of items
 }
 
@@ -46,6 +47,7 @@ func (d *partitionLeader) maintainManaged(limit uint32) bool {
 	d.sendMarks()
 	if d.costlyLevel() {
 		d.giveBack()
+		d.clearRetiredLoans()
 	}
 	d.runSchedules(limit%3 == 0)
 	if !d.maintaining {
@@ -134,6 +136,9 @@ func (d *partitionLeader) syncCatalog() {
 		if w.hasTenants() {
 			c.FeatureLevel = repository.LevelTenants
 		}
+		if w.settings.Splits > 0 {
+			c.FeatureLevel = repository.LevelSplits
+		}
 		submit(func(b *repository.EntryBuilder) { b.AddConfigure(&c) }, (*entryCheck).raiseLevel)
 	}
 	for _, c := range w.catalog.namespaces {
@@ -161,6 +166,7 @@ func (d *partitionLeader) mayCreate(id repository.GroupID) bool {
 // sendMarks queues the partition's unconfirmed marks.
 func (d *partitionLeader) sendMarks() {
 	c := d.g.w.catalog
+	c.followSplits()
 	for _, x := range c.marks {
 		if x.partition != d.g.id || x.sentTo == d {
 			continue

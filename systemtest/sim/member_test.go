@@ -108,7 +108,7 @@ func (w *world) anyDraining() bool {
 func (w *world) anyDamaged() bool {
 	w.clearOverwrittenFlip()
 	for _, n := range w.nodes[1:] {
-		for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
+		for _, g := range w.allGroups() {
 			if n.damaged[g] {
 				return true
 			}
@@ -129,7 +129,7 @@ func (n *node) wipe() bool {
 	if n.proc != nil {
 		return false
 	}
-	for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
+	for _, g := range w.placedGroups() {
 		for _, c := range w.oracle.groups[g].recentConfs() {
 			for _, id := range slices.Concat(c.Voters, c.Outgoing, c.Learners) {
 				if w.machineWith(id) == n.id {
@@ -222,7 +222,7 @@ func (n *node) rollback(seed uint64) bool {
 		return false
 	}
 	old := n.olderLogs[seed%uint64(len(n.olderLogs))].Crash(0)
-	for g := storage.RaftGroupID(0); int(g) <= w.settings.Groups; g++ {
+	for _, g := range w.placedGroups() {
 		if !n.isExpendable(g) {
 			return false
 		}

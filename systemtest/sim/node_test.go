@@ -18,14 +18,15 @@ import (
 // node is a machine with the state that survives a crash: its data folder and its clock. The folder
 // of a removed node may be wiped; the machine then joins as a new node.
 type node struct {
-	w           *world
-	id          int // of the machine
-	ident       identity.NodeID
-	boots       uint64
-	log         *memstore.Store
-	state       *memstore.Store
-	clockOffset time.Duration // error of the wall clock
-	proc        *process      // nil while the node is down
+	w             *world
+	id            int // of the machine
+	ident         identity.NodeID
+	boots         uint64
+	log           *memstore.Store
+	state         *memstore.Store
+	clockOffset   time.Duration // error of the wall clock
+	proc          *process      // nil while the node is down
+	splitsAtCrash int
 	membership
 	logModels map[storage.RaftGroupID]*logModel
 	// olderLogs holds earlier contents of the log. damaged marks the raft groups that have lost
@@ -80,6 +81,9 @@ func (n *node) self() meta.Node {
 
 // metaLevel returns the feature level of the meta raft group. Each partition has its own level.
 func (w *world) metaLevel() uint32 {
+	if w.settings.Splits > 0 {
+		return meta.FeatureSplits
+	}
 	if w.settings.Zones > 0 {
 		return meta.FeatureKeys
 	}
@@ -87,6 +91,8 @@ func (w *world) metaLevel() uint32 {
 }
 
 func (n *node) crash(seed uint64) {
+	n.w.faults.crashes++
+	n.splitsAtCrash = n.w.layout().Splits
 	for _, g := range n.proc.groups {
 		n.acked[g.id] = g.core.Status().Acked
 		if g.incoming != nil {
@@ -139,6 +145,10 @@ func (n *node) start() bool {
 	l.eraseOldMetaReplica()
 	l.clock = logclock.NewCore(0, w.now)
 	l.open(meta.MetaGroup, n.replica, !n.founder || n.replica != meta.FirstReplica)
+	if w.settings.Splits > 0 {
+		l.wipeUnfinished()
+		w.count(missedTwoSplits, n.boots > 1 && w.layout().Splits >= n.splitsAtCrash+2)
+	}
 	l.reconcile(5)
 	last := int64(0)
 	for _, x := range l.groups {
@@ -172,7 +182,7 @@ func (n *node) visiblyRolledBack(old *memstore.Store) (hurt []storage.RaftGroupI
 	n.log = n.log.Crash(0)
 	states := storage.NewState(n.state.Crash(0), quiet)
 	n.state = n.state.Crash(0)
-	for g := storage.RaftGroupID(0); int(g) <= n.w.settings.Groups; g++ {
+	for _, g := range n.w.allGroups() {
 		f, err := readReplicaLog(before, g)
 		n.w.must(err)
 		x, err := readReplicaLog(now, g)

@@ -65,6 +65,8 @@ const (
 	opSendUnordered                 // send an unordered packet to the leader of group b on node a; n selects the packet
 	opZoneFault                     // inject fault c into zone a; b is the other zone of a cut link; n selects the unsynced writes that survive
 	opSetZones                      // node a asks meta to prefer the zones in b and drain the zones in c; each decimal digit is one zone
+	opAskForSplits                  // node a asks meta for more partitions; b: it withdraws the request
+	opSplit                         // node a takes its next steps in a split; n chooses a crash point
 	opKindCount
 )
 
@@ -75,6 +77,7 @@ var opKindNames = [opKindCount]string{
 	"flush", "chores", "read", "verify", "crash", "start", "power", "clock", "transfer", "send", "request", "reply", "break", "restart", "pull", "settle", "renew",
 	"move", "admin", "join", "keep", "draw", "call", "mail", "photo", "carry", "install", "rollback", "flip", "gone", "dead",
 	"die", "meddle", "endgroup", "restore", "fetch", "manage", "loan", "output", "follow", "unordered", "zonefault", "zones",
+	"grow", "split",
 }
 
 // op is one event. n seeds any random choice that the op makes.

@@ -29,7 +29,7 @@ func (d *partitionLeader) manage(n uint64) bool {
 		c.pauseOrResume(r)
 	case k < 25:
 		c.changeSchedules(d.g.id, d.g.w.logNow(d.g), r)
-	case !d.levelManaged():
+	case !d.levelManaged() || len(d.g.w.liveRepos(int(d.g.id))) == 0:
 		return false
 	case d.g.w.hasTenants() && r.IntN(3) == 0:
 		return d.expedite(r)

@@ -47,6 +47,8 @@ type groupModel struct {
 	// mustSurvive is true while every configuration of this raft group must keep a majority after the loss of any one zone.
 	mustSurvive bool
 
+	seal sealModel
+
 	forgottenSeq repository.Seq // the highest sequence that any forgotten repository had; used at feature level 13
 }
 
@@ -58,11 +60,7 @@ type appliedEntry struct {
 func newOracle(w *world) *oracle {
 	o := &oracle{w: w, groups: map[storage.RaftGroupID]*groupModel{}, entries: map[uint64]*proposedEntry{}, view: &meta.View{}, retired: map[storage.ReplicaID]bool{}}
 	for g := 0; g <= w.settings.Groups; g++ {
-		t := &groupModel{
-			first: 6, kv: map[string]string{}, leaders: map[uint64]int{}, logged: map[[2]uint64]uint64{}, onceDurable: map[[2]uint64]bool{},
-			repos: map[string]*repoModel{}, managed: newManagedModel(),
-			lanes: map[laneKey]*laneModel{}, consumers: map[repository.GroupID]repository.GroupConfig{},
-		}
+		t := newGroupModel(replica.InitialPosition().Index + 1)
 		// Node 1 founded the group. The first replica ids are assigned in group order.
 		t.conf = replica.SoleVoter(meta.FirstReplica + storage.ReplicaID(g))
 		t.confs = []replica.Conf{t.conf}
@@ -70,6 +68,14 @@ func newOracle(w *world) *oracle {
 	}
 	o.addRepos()
 	return o
+}
+
+func newGroupModel(first uint64) *groupModel {
+	return &groupModel{
+		first: first, kv: map[string]string{}, leaders: map[uint64]int{}, logged: map[[2]uint64]uint64{}, onceDurable: map[[2]uint64]bool{},
+		repos: map[string]*repoModel{}, managed: newManagedModel(),
+		lanes: map[laneKey]*laneModel{}, consumers: map[repository.GroupID]repository.GroupConfig{},
+	}
 }
 
 // addRepos adds the repositories that the models do not have yet.
@@ -126,6 +132,9 @@ func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Eff
 		return
 	}
 	o.probeForDamage(g, m)
+	if t.seal.index != 0 {
+		o.checkAfterSeal(g, e.Index, eff)
+	}
 	t.applyEffects(eff)
 	f.checksum = t.checksum
 	t.applied = append(t.applied, f)
@@ -141,7 +150,8 @@ func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Eff
 	if x == nil {
 		w.violate("entry %d of group %d was never proposed", e.Index, g.id)
 	}
-	if void := x.term != e.Term; void || eff.Results.Void {
+	if void := x.term != e.Term || t.seal.index != 0; void || eff.Results.Void {
+		w.count(voidAfterSeal, x.term == e.Term)
 		if !void || !eff.Results.Void {
 			w.violate("entry %d of group %d: proposed in term %d, committed in term %d, void is %v", e.Index, g.id, x.term, e.Term, eff.Results.Void)
 		}
@@ -152,6 +162,7 @@ func (o *oracle) checkApplied(g *raftGroup, e storage.Entry, eff *repository.Eff
 	}
 	if w.catalog != nil {
 		o.checkManaged(g, e.Index, x, eff, m)
+		o.recordSeal(g)
 		return
 	}
 	for i := range x.settles {
@@ -224,12 +235,13 @@ func (o *oracle) recordConfChange(g storage.RaftGroupID, e storage.Entry) {
 	t.conf, _ = t.conf.Next(cc)
 	t.confs, t.confAt = append(t.confs, t.conf), e.Index
 	w.progress++
+	w.faults.confChanges++
 	w.trace("group %d has %v", g, t.conf)
 	if t.mustSurvive && !w.survivesZones(t.conf) {
 		w.violate("group %d does not survive the loss of a zone with %v, though its maps do", g, t.conf)
 	}
 	for _, id := range slices.Concat(t.conf.Voters, t.conf.Learners) {
-		if !before.Has(id) && (w.replicaNodes[id].IsZero() || o.retired[id]) {
+		if !before.Has(id) && (w.replicaNodes[id].IsZero() || o.retired[id] && !o.isDeleted(g)) {
 			w.violate("group %d gets replica %d, which is given up or was never given out", g, id)
 		}
 	}

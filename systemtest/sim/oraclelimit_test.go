@@ -15,7 +15,9 @@ import (
 // chargeModel is one charge to a group's limits. It is either a lease, or a packet's cost above its estimate.
 type chargeModel struct {
 	poolMember
-	partition     storage.RaftGroupID
+	partition     storage.RaftGroupID // has the lease
+	windowsOf     storage.RaftGroupID // has the packets and the cost; only after a split is that another partition
+	repo          string
 	atMs          int64
 	packets, cost uint64
 	// In a window of up to lapsedMs, the charge was added after the lease was granted. Only the checks of the lease's own partition include
@@ -28,13 +30,32 @@ type chargeModel struct {
 	tenant   string // "" if the oracle cannot tell
 	claimed  bool   // the leader has checked the tenant's limits in all partitions
 	deleted  bool   // the group was already deleted in the catalog
+	// A child has no loan for a charge that it has inherited. The home counts it as a debt, which lapses by the home's own log time.
+	inherited bool
+	homeMs    int64 // the home's log time at the split
+}
+
+// keeper returns the partition that counts the charge against a resource.
+func (x *chargeModel) keeper(r repository.Resource) storage.RaftGroupID {
+	if r.HasPeriod() {
+		return x.windowsOf
+	}
+	return x.partition
+}
+
+// leaseReportMs is how long a home counts the leases that a partition has reported beyond its loan.
+const leaseReportMs = 60_000
+
+// debtHasLapsed reports whether the home may have forgotten an inherited charge.
+func (w *world) debtHasLapsed(x *chargeModel, keptMs uint64) bool {
+	return x.inherited && uint64(w.oracle.groups[w.homeOf(x.pool)].timeMs-x.homeMs) >= keptMs
 }
 
 func (x *chargeModel) isOpen() bool { return x.lane != nil && x.lane.token == x.token }
 
 // ageOf returns the age of a charge by the latest time at which its partition may have judged it.
 func (w *world) ageOf(x *chargeModel) uint64 {
-	t := w.oracle.groups[x.partition]
+	t := w.oracle.groups[x.windowsOf]
 	return uint64(max(t.timeMs, t.managed.surveyedMs) - x.atMs)
 }
 
@@ -67,7 +88,7 @@ func (e *entryCheck) learnHold(id repository.GroupID, h repository.Hold) {
 func (e *entryCheck) charge(g *consumerModel, l *laneModel, repo, tenant, claim string) {
 	w, c := e.w, e.consumers[g.id]
 	x := &chargeModel{
-		poolMember: poolMemberOf(&c), partition: e.partition, atMs: e.timeMs, packets: uint64(len(l.items)), lane: l, token: l.token, epoch: g.holdEpoch,
+		poolMember: poolMemberOf(&c), partition: e.partition, windowsOf: e.partition, repo: repo, atMs: e.timeMs, packets: uint64(len(l.items)), lane: l, token: l.token, epoch: g.holdEpoch,
 		tenant: tenant, claimed: tenant != "" && claim == tenant, deleted: w.deletedGroups[g.id] != 0,
 	}
 	for _, seq := range l.items {
@@ -78,7 +99,7 @@ func (e *entryCheck) charge(g *consumerModel, l *laneModel, repo, tenant, claim 
 	}
 	// The loans start again when the group joins or leaves a shared limit, so the other partitions' earlier charges do not count.
 	ofGroup := func(y *chargeModel) bool {
-		return y.poolMember == x.poolMember || y.group == x.group && y.partition == x.partition
+		return y.poolMember == x.poolMember || y.group == x.group && y.partition == x.partition && !y.inherited
 	}
 	e.checkHold(g, ofGroup)
 	for r, limit := range c.OwnLimits() {
@@ -99,12 +120,15 @@ func (e *entryCheck) checkLimit(whose string, x *chargeModel, r repository.Resou
 	}
 	used, period := uint64(0), uint64(limit.Period)
 	for _, y := range e.w.charges {
-		n, own := oneIf(y.isOpen()), y.partition == x.partition && y.poolMember == x.poolMember
+		n, own := oneIf(y.isOpen()), y.keeper(r) == x.partition && y.poolMember == x.poolMember
 		if r.HasPeriod() {
-			n = oneIf(e.w.ageOf(y) < period && (own || y.lapsedMs < period)) * []uint64{y.packets, y.cost}[r.Kind()]
+			n = oneIf(e.w.ageOf(y) < period && (own || y.lapsedMs < period && !e.w.debtHasLapsed(y, period))) * []uint64{y.packets, y.cost}[r.Kind()]
+		} else if !own && e.w.debtHasLapsed(y, leaseReportMs) {
+			continue
 		}
 		if n > 0 && counts(y) {
 			used, list = used+n, append(list, y)
+			e.w.count(chargeInherited, y.inherited && !own)
 		}
 	}
 	if used > limit.Most {
@@ -149,6 +173,7 @@ func (e *entryCheck) discharge(s *repository.Settle, x *chargeModel) {
 		cost := uint64(*s.Cost)
 		if cost > x.cost {
 			debt := *x
+			debt.windowsOf = e.partition
 			debt.atMs, debt.packets, debt.cost, debt.lapsedMs, debt.lane, debt.answered = e.timeMs, 0, cost-x.cost, math.MaxUint64, nil, false
 			e.w.charges = append(e.w.charges, &debt)
 		}
@@ -168,6 +193,9 @@ func (e *entryCheck) recharge(k laneKey, token repository.Token) {
 	l, c := e.lane(k.group, k.repo), e.consumers[k.group]
 	if x := l.charge; l.token == token && x != nil {
 		x.atMs, x.lapsedMs = e.timeMs, max(x.lapsedMs, e.w.ageOf(x))
+		if x.windowsOf != e.partition {
+			x.windowsOf, x.lapsedMs = e.partition, math.MaxUint64
+		}
 		e.w.count(leaseRecharged, c.RateLimit|c.Budget != 0)
 	}
 }

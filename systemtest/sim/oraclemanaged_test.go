@@ -397,7 +397,9 @@ func (e *entryCheck) setGroup(c *repository.GroupConfig) {
 	e.noteReleased() // this entry may also have deleted a group, and so released packets that match the new group
 	e.consumers[c.ID], e.managed.groups[c.ID] = *c, g
 	// A deleted group that is created again has forgotten its charges, and may return the share that they use.
-	e.w.charges = slices.DeleteFunc(e.w.charges, func(x *chargeModel) bool { return x.group == c.ID && x.partition == e.partition })
+	e.w.charges = slices.DeleteFunc(e.w.charges, func(x *chargeModel) bool {
+		return x.group == c.ID && (x.partition == e.partition || x.windowsOf == e.partition)
+	})
 	e.learnResumes(c)
 	past := c.Start != repository.StartLatest && c.StartMs <= e.timeMs
 	for _, repo := range e.w.repos(int(e.partition)) {

@@ -60,7 +60,7 @@ func (e *entryCheck) mark(x repository.Mark) {
 	repos := e.w.reposIn(int(e.partition), g.ns)
 	if _, exists := e.m.GroupByID(g.id); exists && !e.m.HasMark(g.id, x.Request) {
 		// The oldest pending mark may have reached all lanes already.
-		if len(e.lane(g.id, repos[0]).marks) < repository.MaxPendingMarks-1 {
+		if len(repos) > 0 && len(e.lane(g.id, repos[0]).marks) < repository.MaxPendingMarks-1 {
 			e.w.violate("group %d has ignored the mark %+v", g.id, x)
 		}
 		return

@@ -34,6 +34,7 @@ func (o *oracle) checkAppliedMeta(g *raftGroup, e storage.Entry, v *meta.View) {
 func (o *oracle) checkPlacement(v *meta.View) {
 	w, old := o.w, o.view
 	o.view = v
+	o.checkSplit(old, v)
 	for _, r := range v.Replicas {
 		if at, known := w.replicaNodes[r.ID]; known && at != r.Node || r.ID >= v.Cluster.NextReplica {
 			w.violate("replica %d of group %d is on %s, and was on %s", r.ID, r.Group, r.Node, at)
@@ -49,7 +50,7 @@ func (o *oracle) checkPlacement(v *meta.View) {
 		}
 		o.retired[r.ID] = true
 		w.trace("replica %d of group %d is given up", r.ID, r.Group)
-		if o.groups[r.Group].conf.Has(r.ID) {
+		if o.groups[r.Group].conf.Has(r.ID) && !o.isDeleted(r.Group) {
 			w.violate("replica %d of group %d is given up, and a member of %v", r.ID, r.Group, o.groups[r.Group].conf)
 		}
 	}

@@ -117,7 +117,7 @@ func (t *groupModel) recordPosition(w *world, prod *producerModel, p *sentPacket
 
 // checkReceipt checks a receipt that has reached its producer.
 func (o *oracle) checkReceipt(p *sentPacket, r *repository.PublishResult) {
-	x := o.groups[p.group].repos[p.repo]
+	x := o.groups[o.w.heir(p.group, p.repo)].repos[p.repo]
 	first := x.bySeq[r.Seq]
 	switch {
 	case first == nil:

@@ -105,6 +105,9 @@ func hexOf(s string) string {
 // checkRandomPayload checks that a stored payload, chosen by n, is the one that was sent (P1).
 func (o *oracle) checkRandomPayload(g *raftGroup, n uint64) bool {
 	names := o.w.repos(int(g.id))
+	if len(names) == 0 {
+		return false
+	}
 	repo := names[n%uint64(len(names))]
 	items, err := g.part.machine.Packets([]byte(repo), repository.Seq(n>>8%40), 5, nil)
 	o.w.must(err)

@@ -109,6 +109,9 @@ func (t *groupModel) leftoverCostly(w *world, g storage.RaftGroupID) string {
 
 // holdsPacket reports whether a repository has a stored packet or a dead letter.
 func (t *groupModel) holdsPacket(repo string) bool {
+	if t.repos[repo] == nil {
+		return false // a split has given it to another partition
+	}
 	for id := range t.managed.groups {
 		if len(t.lane(id, repo).dead) > 0 {
 			return true

@@ -51,7 +51,7 @@ func (w *world) unsettledZones() string {
 	for _, n := range w.oracle.view.NodesIn(meta.NodeActive) {
 		active[w.zoneOf(int(n.ID[0]))]++
 	}
-	for g := range storage.RaftGroupID(w.settings.Groups + 1) {
+	for _, g := range w.placedGroups() {
 		conf, seats := w.oracle.groups[g].conf, 0
 		for _, nodes := range active {
 			seats += min(nodes, len(conf.Voters)/2)

@@ -35,7 +35,7 @@ func (x *worker) writeOutput(r *rand.Rand) bool {
 	}
 	h, w := oneOf(r, leases...), x.w
 	seq := h.items[r.IntN(1+r.IntN(len(h.items)))]
-	p, from := w.oracle.groups[x.group].repos[h.repo].bySeq[seq], h.written[seq]
+	p, from := w.oracle.groups[w.heir(x.group, h.repo)].repos[h.repo].bySeq[seq], h.written[seq]
 	if r.IntN(3) == 0 {
 		from = r.Uint64N(from + 1)
 	}
@@ -44,7 +44,7 @@ func (x *worker) writeOutput(r *rand.Rand) bool {
 	}
 	h.written[seq] = from + oneOf[uint64](r, 1, 10, 60, 60, 5000)
 	c := &repository.OutputWrite{Group: h.group, Repo: []byte(h.repo), Token: h.token, Seq: seq, Offset: from, Data: outputText(p, h.token, from, h.written[seq])}
-	x.queueRequest(clientRequest{refuse: func() {}, serve: func(d *partitionLeader) {
+	x.queueRequest(clientRequest{repo: h.repo, refuse: func() {}, serve: func(d *partitionLeader) {
 		if d.costlyLevel() {
 			d.submit(func(b *repository.EntryBuilder) { b.AddOutput(c) }, func(e *entryCheck) { e.writeOutput(c) }, nil)
 		}
@@ -106,8 +106,9 @@ func (w *world) follow(node int, n uint64) bool {
 	}
 	r := newRand(n)
 	x := oneOf(r, w.readers[max(len(w.readers)-6, 0):]...)
-	g, t := w.group(node, int(x.p.group)), w.oracle.groups[x.p.group]
-	if g == nil || g.install != nil {
+	id := w.heir(x.p.group, x.repo)
+	g, t := w.group(node, int(id)), w.oracle.groups[id]
+	if g == nil || g.install != nil || g.isSealed() {
 		return false
 	}
 	m := g.part.machine

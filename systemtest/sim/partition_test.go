@@ -28,7 +28,7 @@ func (p *partitionMachine) reload(l *process) (err error) {
 	return err
 }
 
-type stateReader struct{ state *storage.State }
+type stateReader struct{ state storage.Reader }
 
 func (r stateReader) Get(key []byte) ([]byte, bool, error) {
 	v, err := r.state.Get(key)

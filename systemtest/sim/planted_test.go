@@ -23,6 +23,9 @@ var bugs = []invariant.Bug{
 // managedBugs lists those that only a managed run can find.
 var managedBugs = []invariant.Bug{invariant.ScheduleApart, invariant.PurgeUncounted, invariant.SeekNotHeld, invariant.CancelKeepsLease, invariant.MarkLeavesLane}
 
+// splitBugs lists those that only a run with splits can find.
+var splitBugs = []invariant.Bug{invariant.SealIgnored, invariant.RetireEarly, invariant.SplitLosesIDs}
+
 // plantedSeeds is the number of seeds within which a bug must be found.
 const plantedSeeds = 1000
 
@@ -36,12 +39,12 @@ var (
 // made it miss the bug; -keep writes new scripts.
 func TestPlanted(t *testing.T) {
 	fmt.Printf("%-18s %6s %7s %9s %s\n", "bug", "seed", "event", "script", "found as")
-	for _, b := range slices.Concat(bugs, managedBugs) {
+	for _, b := range slices.Concat(bugs, managedBugs, splitBugs) {
 		if *bugFlag != "" && *bugFlag != string(b) {
 			continue
 		}
 		invariant.Plant(b)
-		h := find(t, slices.Contains(managedBugs, b))
+		h := find(t, b)
 		if h.err != nil && *keepFlag > 0 {
 			keep(t, b, shrink(t, h, *keepFlag))
 		}
@@ -55,11 +58,14 @@ func TestPlanted(t *testing.T) {
 	}
 }
 
-func find(t *testing.T, managed bool) (h runHistory) {
+func find(t *testing.T, b invariant.Bug) (h runHistory) {
 	for seed := uint64(1); seed <= plantedSeeds && h.err == nil; seed++ {
 		s := newSettings(seed)
-		if managed {
+		switch {
+		case slices.Contains(managedBugs, b):
 			s = s.managed()
+		case slices.Contains(splitBugs, b):
+			s = s.managed().splitting()
 		}
 		h = run(t, s, *eventFlag)
 	}

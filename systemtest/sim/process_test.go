@@ -38,6 +38,7 @@ type process struct {
 	peerClocks       map[int]clockReading // by machine
 	routes           map[storage.ReplicaID]int
 	tickCount        uint64
+	job              *splitJob // nil while no children are being built
 	memberState
 }
 
@@ -276,6 +277,10 @@ func (l *process) step(o op) bool {
 		return l.reconcile(o.n)
 	case opSetZones:
 		return l.setZones(o.b, o.c)
+	case opAskForSplits:
+		return l.askForSplits(o.b != 0)
+	case opSplit:
+		return l.stepSplit(o.n)
 	case opPlace:
 		return l.planPlacement()
 	case opCall:

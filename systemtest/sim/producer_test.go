@@ -131,6 +131,7 @@ func (p *producer) sendFrame(packets []*sentPacket) {
 	s := p.stream
 	take := func(r publishReply) { s.queueReply(func() { p.onReply(r) }) }
 	p.queueRequest(clientRequest{
+		repo:  packets[0].repo,
 		serve: func(d *partitionLeader) { d.offer(packets, take) },
 		refuse: func() {
 			for _, x := range packets {

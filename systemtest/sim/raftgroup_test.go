@@ -36,6 +36,7 @@ type raftGroup struct {
 	proposals      uint64
 	waiters        map[proposalKey]*proposalWaiter
 	truncation     *logTruncation
+	firstElection  firstElection
 	tickState
 }
 
@@ -175,9 +176,13 @@ func (g *raftGroup) applyOne(e storage.Entry) {
 	}
 	res := g.sm.apply(g, e)
 	g.applied, g.appliedAt = e.Index, storage.LogPosition{Index: e.Index, Term: e.Term}
+	if g.leader != nil && g.isSealed() {
+		g.leader.stop()
+		g.leader = nil
+	}
 	if len(e.Data) == 0 {
 		switch {
-		case g.leaderTerm != e.Term:
+		case g.leaderTerm != e.Term || g.isSealed():
 		case g.part != nil && (g.leader == nil || g.leader.term != e.Term): // ignore later empty entries of the term
 			g.leader = newLeader(g, e.Term)
 		case g.part != nil:

@@ -34,7 +34,7 @@ func (l *process) reconcile(seed uint64) bool {
 	}
 	if !v.Created() {
 		return l.founder && l.startCall("init", &meta.Init{
-			Cluster: meta.ClusterID{1}, Name: "sim", Partitions: uint16(l.w.settings.Groups), FeatureLevel: l.w.metaLevel(), Node: l.self(),
+			Cluster: meta.ClusterID{1}, Name: "sim", Partitions: uint16(l.w.settings.Groups), HashSeed: l.w.hashSeed(), FeatureLevel: l.w.metaLevel(), Node: l.self(),
 		}, func(meta.Result, error) {})
 	}
 	did := false
@@ -42,7 +42,8 @@ func (l *process) reconcile(seed uint64) bool {
 		l.leave()
 		return true
 	}
-	for _, r := range v.ReplicasOn(l.ident) {
+	replicas := slices.DeleteFunc(v.ReplicasOn(l.ident), func(r meta.Replica) bool { return l.holds(v, r) })
+	for _, r := range replicas {
 		if !r.State.Runs() {
 			did = l.removeUnwanted(v, r, &seed) || did
 			if l.w.nodes[l.id].proc != l {
@@ -50,7 +51,7 @@ func (l *process) reconcile(seed uint64) bool {
 			}
 		}
 	}
-	for _, r := range v.ReplicasOn(l.ident) {
+	for _, r := range replicas {
 		if r.State.Runs() {
 			did = l.ensureRunning(r) || did
 		}

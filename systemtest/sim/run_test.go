@@ -23,6 +23,7 @@ var (
 	policyFlag   = flag.Bool("policies", false, "also use order policies, delayed packets, redrives and discards")
 	managedFlag  = flag.Bool("managed", false, "use the features of level 8 in every seed, instead of every other")
 	costlyFlag   = flag.Bool("costly", false, "use the features of level 11 in every seed, instead of one in six")
+	splitFlag    = flag.Bool("splits", false, "split partitions in every seed, instead of one in five")
 	zoneFlag     = flag.Bool("zones", false, "put the nodes into zones, with delays, lost zones, preferences and drains")
 	longFlag     = flag.Bool("long", false, "run four times as many fixed seeds")
 	eventFlag    = flag.Int("events", 8000, "number of random events per run")
@@ -136,8 +137,8 @@ func report(t *testing.T, h runHistory) {
 	t.Helper()
 	if h.err != nil {
 		// Print the seed first: shrinking is slow, and the test may time out during it.
-		fmt.Printf("seed %d: %v\nagain: go test ./systemtest/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t -managed=%t -costly=%t -zones=%t\n",
-			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0, h.settings.Managed > 0, h.settings.Costly > 0, h.settings.Zones > 0)
+		fmt.Printf("seed %d: %v\nagain: go test ./systemtest/sim -run TestSeeds -v -seed %d -events %d -flips=%t -policies=%t -managed=%t -costly=%t -zones=%t -splits=%t\n",
+			h.settings.Seed, h.err, h.settings.Seed, *eventFlag, h.settings.Flips > 0, h.settings.Policies > 0, h.settings.Managed > 0, h.settings.Costly > 0, h.settings.Zones > 0, *splitFlag)
 		if *noShrinkFlag {
 			t.FailNow()
 		}
@@ -155,6 +156,9 @@ func TestSameSeedSameHistory(t *testing.T) {
 		if seed == 6 {
 			s = s.costly()
 			s.Combined, s.Finished, s.Tenants = 1, 1, 1
+		}
+		if seed >= 4 && s.Managed > 0 {
+			s = s.splitting()
 		}
 		a, b := run(t, s, 2000), run(t, s, 2000)
 		if a.hash != b.hash {

@@ -47,15 +47,16 @@ func (c *catalog) changeSchedules(g storage.RaftGroupID, nowMs int64, r *rand.Ra
 	minutes := oneOf[int64](r, 1, 1, 2, 5)
 	table, err := schedule.Parse(fmt.Sprintf("*/%d * * * *", minutes), time.FixedZone("", r.IntN(3)*1800))
 	c.w.must(err)
-	s := scheduleSpec{id: c.schedules.revision + 1, partition: g, timetable: table, periodMs: minutes * 60_000, sinceMs: scheduleMs(nowMs)}
+	s := scheduleSpec{id: c.schedules.revision + 1, partition: c.w.lowestHeir(g), timetable: table, periodMs: minutes * 60_000, sinceMs: scheduleMs(nowMs)}
 	var old *scheduleSpec
 	if i := r.IntN(most); i < len(c.schedules.list) {
 		old = c.schedules.list[i]
 		s = *old
+		s.partition = c.w.heir(s.partition, s.repo) // it stays in its partition
 	}
 	c.schedules = c.schedules.without(func(x *scheduleSpec) bool { return x == old })
-	if old == nil || r.IntN(3) > 0 {
-		s.repo, s.kind = oneOf(r, c.w.orderedRepos(int(s.partition))...), oneOf(r, packetKinds...)
+	if repos := c.w.orderedRepos(int(s.partition)); len(repos) > 0 && (old == nil || r.IntN(3) > 0) {
+		s.repo, s.kind = oneOf(r, repos...), oneOf(r, packetKinds...)
 		c.schedules.list = append(c.schedules.list, &s)
 	}
 }
@@ -75,7 +76,7 @@ func (d *partitionLeader) runSchedules(lagging bool) {
 		nowMs = min(nowMs, w.oracle.groups[d.g.id].managed.healedMs)
 	}
 	for _, s := range view.list {
-		if s.partition == d.g.id {
+		if w.heir(s.partition, s.repo) == d.g.id {
 			d.publishIfDue(s, view.revision, scheduleMs(nowMs))
 		}
 	}
@@ -162,11 +163,8 @@ func (e *entryCheck) scheduled(a *scheduledAttempt) {
 func (t *groupModel) unfinishedSchedule(w *world, g storage.RaftGroupID) string {
 	records := 0
 	for _, s := range w.catalog.schedules.list {
-		if s.partition != g {
-			continue
-		}
 		now, last := scheduleMs(t.managed.healedMs), t.managed.lastTimes[s.id]
-		if due := now - now%s.periodMs; due > max(last, s.sinceMs) {
+		if due := now - now%s.periodMs; due > max(last, s.sinceMs) && w.heir(s.partition, s.repo) == g {
 			return fmt.Sprintf("schedule %d has not published the time %d", s.id, due)
 		}
 		if last != 0 {

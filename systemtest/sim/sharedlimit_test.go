@@ -70,7 +70,7 @@ type poolMember struct {
 func poolMemberOf(c *repository.GroupConfig) poolMember { return poolMember{c.ID, c.Pool(), c.Joins} }
 
 func (w *world) homeOf(p repository.Pool) storage.RaftGroupID {
-	return storage.RaftGroupID(p.Home(w.settings.Groups)) + 1
+	return storage.RaftGroupID(p.HomeIn(w.layout())) + 1
 }
 
 // leavePool runs when a partition deletes a group, or moves it to another pool.
@@ -116,8 +116,8 @@ func (d *partitionLeader) claimTenant(key laneKey) bool {
 	own := tenantClaim{w.tenantOfLane(d.g.part.machine, &c, key.repo), lease.TenantClaim{Cost: uint64(max(cost, 1))}}
 	var use repository.Use
 	var others []lease.TenantClaim
-	for id := 1; id <= w.settings.Groups; id++ {
-		g, t := w.newestLeader(id), w.oracle.groups[storage.RaftGroupID(id)]
+	for _, id := range w.partitions() {
+		g, t := w.newestLeader(int(id)), w.oracle.groups[id]
 		if g == nil || g.applied+1 < t.first+uint64(len(t.applied)) { // a deposed leader may have missed grants
 			return false
 		}
@@ -166,7 +166,7 @@ func (e *entryCheck) checkTenantLimits(c *repository.GroupConfig, x *chargeModel
 	ofTenant := func(y *chargeModel) bool { return y.group == x.group && y.tenant == x.tenant }
 	for i, limit := range c.LimitsOf(x.tenant) {
 		r := repository.Resource(i)
-		full, _ := e.checkLimit("in one partition the tenant's", x, r, limit, func(y *chargeModel) bool { return ofTenant(y) && !x.isElsewhere(y) })
+		full, _ := e.checkLimit("in one partition the tenant's", x, r, limit, func(y *chargeModel) bool { return ofTenant(y) && y.keeper(r) == x.partition })
 		e.w.count(tenantLimitReached, full)
 		e.checkLimit("the tenant's", x, r, limit, func(y *chargeModel) bool {
 			return ofTenant(y) && x.claimed && y.claimed && (!r.HasPeriod() || y.lapsedMs < uint64(limit.Period))

@@ -167,6 +167,8 @@ func (g *raftGroup) installStep() bool {
 			w.violate("node %d: the installed state of group %d is at %d, not at %d", l.id, g.id, got, to.Index)
 		}
 		g.applied, g.appliedAt, g.conf, g.truncation = to.Index, to, x.job.Install.Conf, nil
+		w.faults.snapshots += int(oneIf(g.part != nil))
+		w.count(sealInstalled, g.isSealed())
 		w.oracle.verify(g)
 	case replica.InstallAcknowledge:
 		g.install, g.incoming, g.accepted = nil, nil, false

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/waystation/waystation/actors/lease"
@@ -126,7 +127,7 @@ func (x *worker) pull(as string) bool {
 	}
 	x.wantsRedelivery = false
 	x.pulls++
-	back := func() { x.pulls-- }
+	back := sync.OnceFunc(func() { x.pulls-- }) // after a split, several leaders answer
 	x.queueRequest(clientRequest{
 		refuse: func() { back(); x.wantsRedelivery = x.wantsRedelivery || again },
 		serve: func(d *partitionLeader) {
@@ -215,6 +216,7 @@ func (x *worker) settle(r *rand.Rand) bool {
 func (x *worker) send(h *heldLease, s repository.Settle) {
 	st := x.stream
 	x.queueRequest(clientRequest{
+		repo:   h.repo,
 		refuse: func() { x.drop(h) },
 		serve: func(d *partitionLeader) {
 			d.settles = append(d.settles, settleCommand{s, func(res *repository.SettleOutcome) {
@@ -257,6 +259,7 @@ func (x *worker) renew(n int) bool {
 func (x *worker) sendRenewal(h *heldLease) bool {
 	s, sent := x.stream, x.w.now
 	x.queueRequest(clientRequest{
+		repo:   h.repo,
 		refuse: func() {},
 		serve: func(d *partitionLeader) {
 			d.renew(h.group, h.repo, h.token, func(ok bool) {

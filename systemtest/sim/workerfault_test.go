@@ -116,6 +116,7 @@ func (x *worker) settleSingly(r *rand.Rand) bool {
 func (x *worker) sendPacketSettlement(h *heldLease, seq repository.Seq, o lease.SettleOutcome) {
 	s := x.stream
 	x.queueRequest(clientRequest{
+		repo:   h.repo,
 		refuse: func() { x.drop(h) },
 		serve: func(d *partitionLeader) {
 			d.settlePacket(laneKey{h.group, h.repo}, h.token, seq, o, func(v settleVerdict) {

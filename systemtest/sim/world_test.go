@@ -6,6 +6,7 @@ import (
 	"hash/fnv"
 	"math/rand/v2"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"time"
 
@@ -20,7 +21,7 @@ type settings struct {
 	Seed      uint64
 	Nodes     int // machines
 	Members   int // nodes that join before the faults begin
-	Groups    int // partitions; raft group 0 is meta
+	Groups    int // partitions at the start; raft group 0 is meta
 	Repos     int // per partition
 	Producers int
 	Window    int // packets in flight per producer and repository
@@ -54,6 +55,8 @@ type settings struct {
 	Combined          int // if 1, a costly run uses level 13
 	Finished          int // if 1, a run with Combined uses level 14
 	Tenants           int // if 1, a run with Finished uses level 15
+	Splits            int // how many partitions a run with Tenants splits, at level 16
+	Absent            int // the node that is down during the first two splits, or 0
 	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
 	Zones, NearMs, FarMs int
 }
@@ -132,6 +135,8 @@ type world struct {
 	maintenanceRounds int
 	hash              uint64
 	counts            [opKindCount]int // executed ops, by kind
+	faults            faultCounts
+	repoNames         map[repoScope][]string // the results of reposIn
 	costlyState
 }
 
@@ -157,14 +162,14 @@ func newWorld(s settings) *world {
 	w := &world{
 		settings: s, nodes: make([]*node, s.Nodes+1), hash: 14695981039346656037,
 		machines: map[identity.NodeID]int{}, removing: map[identity.NodeID]bool{}, replicaNodes: map[storage.ReplicaID]identity.NodeID{},
-		newestGroup: repository.GroupID(s.Consumers), deletedGroups: map[repository.GroupID]repository.GroupID{},
+		newestGroup: repository.GroupID(s.Consumers), deletedGroups: map[repository.GroupID]repository.GroupID{}, repoNames: map[repoScope][]string{},
 	}
 	n := len(w.nodes)
 	w.links, w.linkDown = make([][]raftMessage, n*n), make([]bool, n*n)
 	if s.Managed > 0 {
 		w.catalog = newCatalog(w)
 	}
-	if s.Costly > 0 {
+	if s.Costly > 0 || s.Splits > 0 {
 		w.costlyState = costlyState{plans: map[leaseID]*workPlan{}, dueEarly: map[packetKey]bool{}, unordered: map[string]*sentPacket{}, left: map[poolMember]int64{}}
 	}
 	w.oracle = newOracle(w)
@@ -215,6 +220,7 @@ func (w *world) do(o op) (done bool, err error) {
 	}
 	if done {
 		w.counts[o.kind]++
+		w.faults.lostMessages += int(oneIf(o.kind == opDrop || o.kind == opCut))
 		w.traceOp(o)
 	}
 	return done, err
@@ -337,8 +343,27 @@ func (w *world) liveRepos(g int) []string {
 	return append(w.reposIn(g, namespace.Default), w.reposIn(g, w.catalog.second())...)
 }
 
-// reposIn returns a partition's repositories in one namespace. All namespaces use the same plain names.
-func (w *world) reposIn(g int, id namespace.ID) (names []string) {
+type repoScope struct {
+	group int
+	ns    namespace.ID
+}
+
+// reposIn returns a partition's repositories in one namespace. All namespaces use the same plain names. A child may have none.
+func (w *world) reposIn(g int, id namespace.ID) []string {
+	names, ok := w.repoNames[repoScope{g, id}]
+	if !ok {
+		names = w.nameRepos(g, id)
+		w.repoNames[repoScope{g, id}] = names
+	}
+	return slices.Clone(names)
+}
+
+func (w *world) nameRepos(g int, id namespace.ID) (names []string) {
+	if g > w.settings.Groups {
+		child := partitionOf(storage.RaftGroupID(g))
+		parent, _ := w.layout().Parent(child)
+		return slices.DeleteFunc(w.reposIn(int(parent)+1, id), func(repo string) bool { return w.childFor(parent, repo) != child })
+	}
 	for i := range w.settings.Repos {
 		names = append(names, id.Qualify("g"+strconv.Itoa(g)+"/r"+strconv.Itoa(i)))
 	}
@@ -374,15 +399,15 @@ func (w *world) printStats() {
 		fmt.Printf("%s %d, ", opKindNames[k], n)
 	}
 	fmt.Printf("flips met: %d, gone by mistake: %d\n", w.detectedFlips, w.falseExits)
-	for g := 0; g <= w.settings.Groups; g++ {
-		t := w.oracle.groups[storage.RaftGroupID(g)]
+	for _, g := range w.allGroups() {
+		t := w.oracle.groups[g]
 		n := uint64(0)
 		for _, r := range t.repos {
 			n += uint64(r.head)
 		}
 		fmt.Printf("group %d: %d entries, %d packets, %d leaders;", g, len(t.applied), n, len(t.leaders))
 		for i := 1; i < len(w.nodes); i++ {
-			x := w.group(i, g)
+			x := w.group(i, int(g))
 			if x == nil {
 				continue
 			}
