@@ -80,6 +80,7 @@ func (j *job) run(ctx context.Context) {
 			var recorded bool
 			if recorded, err = j.startChildren(ctx, v, seal); recorded {
 				j.report(ctx, err) // a recorded child that does not start is handled like any other replica
+				j.logStep(j.parent, "retiring")
 				return
 			}
 			if _, runs := v.ReplicaOn(meta.RaftGroupOf(j.parent), j.cfg.Self); !runs && ctx.Err() == nil {
@@ -98,6 +99,7 @@ func (j *job) run(ctx context.Context) {
 // catchUp runs one round of the builder, and returns the time until the next.
 func (j *job) catchUp(ctx context.Context) (pause time.Duration, err error) {
 	caughtUp, err := j.builder.Advance(ctx)
+	j.logStep(j.parent, "preparing")
 	if j.ready.Store(caughtUp && err == nil); caughtUp {
 		pause = roundPause
 	}
@@ -125,6 +127,7 @@ func (j *job) startChildren(ctx context.Context, v *meta.View, seal storage.LogP
 	if err := j.builder.Finish(ctx, confs); err != nil {
 		return false, err
 	}
+	j.logStep(j.parent, "starting")
 	var children []cluster.Child
 	unborn := j.unbornChildren(v, j.parent)
 	for _, id := range ids {

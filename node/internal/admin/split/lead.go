@@ -35,6 +35,7 @@ func (s *Splitter) lead(ctx context.Context, v *meta.View) error {
 			return err
 		}
 	}
+	s.logStep(parent, "sealed")
 	return s.cfg.Calls.Split(ctx, parent)
 }
 

@@ -126,6 +126,11 @@ func (s *Splitter) dueParent(v *meta.View) (partition.ID, bool) {
 	return 0, false
 }
 
+// logStep logs how far this node has got. The load test waits for these records to kill a node at each step.
+func (s *Splitter) logStep(parent partition.ID, step string) {
+	s.cfg.Logger.Debug("split step", "group", meta.RaftGroupOf(parent), "step", step)
+}
+
 func (s *Splitter) isSealed(id partition.ID) bool {
 	_, sealed := s.cfg.Relay.Partition(id).Sealed()
 	return sealed
