@@ -1,5 +1,5 @@
 # Targets for the Python and the TypeScript client: included by the Makefile. `go test ./...` runs their tests.
-.PHONY: clients client-versions lint-clients mcp-trial package-test prebuilt
+.PHONY: clients client-versions doubling-clients lint-clients mcp-trial package-test prebuilt
 
 # The drivers of the conformance scripts and of the load test follow their client's rules.
 DRIVERS := $(CURDIR)/client/conformance $(CURDIR)/loadtest
@@ -23,6 +23,9 @@ prebuilt: clients ## Build the TypeScript client into the folder that git instal
 
 client-versions: ## Test the clients on the oldest and newest Python, Node.js and Celery, with the long tests; needs micromamba; ONLY=oldest-python selects one run
 	bash systemtest/clients/versions.sh $(ONLY)
+
+doubling-clients: ## Double the partitions under load from the released Go, Python and TypeScript clients; needs the Git history
+	bash systemtest/clients/doubling.sh
 
 mcp-trial: ## Let ten official MCP clients work off pieces of work while clients and a node are killed; PIECES=1000
 	go test ./systemtest/clients/mcp -count=1 -v -run TestTenClients -pieces $(or $(PIECES),1000)

@@ -173,15 +173,12 @@ func runTest(ctx context.Context, cfg drive.Config, stderr io.Writer) (report.Re
 	return r, err
 }
 
-// checkSpace returns an error if the weekend scenario's backlog cannot fit in the temporary folder.
+// checkSpace returns an error if a scenario's backlog cannot fit in the temporary folder.
 func checkSpace(o *options.Options) error {
-	if o.Scenario.Name != options.Weekend {
-		return nil
-	}
-	need := o.Scenario.Weekend.DiskNeeded()
+	need := o.Scenario.DiskNeeded()
 	if free, known := host.DiskFree(os.TempDir()); known && free < need {
-		return fmt.Errorf("--scenario weekend: the three nodes need at least %.1f GB, but %s has %.1f GB free; choose a smaller backlog=, or set TMPDIR to a folder on a larger disk",
-			float64(need)/1e9, os.TempDir(), float64(free)/1e9)
+		return fmt.Errorf("--scenario %s: the nodes need at least %.1f GB, but %s has %.1f GB free; choose a smaller backlog=, or set TMPDIR to a folder on a larger disk",
+			o.Scenario.Name, float64(need)/1e9, os.TempDir(), float64(free)/1e9)
 	}
 	return nil
 }
@@ -197,6 +194,7 @@ func makeFolder(o *options.Options) (string, error) {
 // startFleet starts the local nodes, and sets admin to the credentials of their administrator.
 func startFleet(ctx context.Context, o *options.Options, g fleet.Geography, dir string, admin *drive.Credentials, stderr io.Writer) (_ *fleet.Fleet, err error) {
 	spec := fleet.Spec{Cluster: filepath.Base(dir), Replication: o.Replication, Lossy: o.Has(options.PowerLoss), Seed: o.Seed, LogBytes: o.LogLimit, MemoryLimit: o.Scenario.MemoryLimit()}
+	spec.HaltsInSplits = o.Scenario.Doubling.Kills
 	if spec.Security, *admin, err = secureNodes(o.Secure, dir); err != nil {
 		return nil, err
 	}

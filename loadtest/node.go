@@ -51,6 +51,9 @@ func runNode(arg string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if spec.Zone != "" {
 		log = fleet.LogElections(log)
 	}
+	if spec.HaltsInSplits {
+		log = fleet.HaltInSplits(log, &spec)
+	}
 	if err := trial.Run(ctx, nodeConfig(&spec), disk, network, 0, stdout, slog.New(log)); err != nil {
 		fmt.Fprintf(stderr, "node: %v\n", err)
 		return exitFailed

@@ -17,17 +17,17 @@ import (
 // outageTracker measures the recovery time of each fault: the time until every partition has
 // acknowledged a packet that was sent after the fault began.
 type outageTracker struct {
-	// partitionOf maps a repository's index to its partition. The field `partitions` is the set of partitions that have a repository.
-	partitionOf []int
-	partitions  map[int]bool
 	// announce shows a fault or a recovery to the user. It must not block.
 	announce func(at time.Duration, what string)
 
 	// openCount is len(open). While it is 0, recordReceipt takes no lock.
 	openCount atomic.Int32
 
-	mu   sync.Mutex
-	open []*outage
+	mu sync.Mutex
+	// partitionOf maps a repository's index to its partition. The field `partitions` is the set of partitions that have a repository.
+	partitionOf []int
+	partitions  map[int]bool
+	open        []*outage
 	// kinds lists the keys of byKind, in order of first occurrence.
 	kinds  []string
 	byKind map[string][]*outage
@@ -54,7 +54,7 @@ func partitionsOf(repos []string, c *client.ClusterInfo) []int {
 		return of
 	}
 	for i, repo := range repos {
-		of[i] = partition.ForHash(partition.HashString(c.HashSeed, repo), len(c.Partitions))
+		of[i] = int(c.Partitions[partition.ForHash(partition.HashString(c.HashSeed, repo), len(c.Partitions))].ID)
 	}
 	return of
 }
@@ -67,10 +67,27 @@ func newOutageTracker(partitionOf []int, announce func(time.Duration, string)) *
 	return o
 }
 
+// repartition replaces the repositories' partitions after a split. An outage that waits for a parent then waits for its children.
+// Only one goroutine may call it.
+func (o *outageTracker) repartition(partitionOf []int) {
+	partitions, parentOf := map[int]bool{}, map[int]int{}
+	for repo, p := range partitionOf {
+		partitions[p], parentOf[p] = true, o.partitionOf[repo]
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.partitionOf, o.partitions = partitionOf, partitions
+	for _, x := range o.open {
+		missing := maps.Clone(partitions)
+		maps.DeleteFunc(missing, func(p int, _ bool) bool { return !x.missing[parentOf[p]] })
+		x.missing = missing
+	}
+}
+
 // begin records a fault. The caller calls over when the fault has ended.
 func (o *outageTracker) begin(kind, what string, at time.Duration) (over func()) {
-	x := &outage{description: what, at: at, missing: maps.Clone(o.partitions)}
 	o.mu.Lock()
+	x := &outage{description: what, at: at, missing: maps.Clone(o.partitions)}
 	x.alone = o.activeFaults == 0 && len(o.open) == 0
 	for _, other := range o.open {
 		other.alone = false
@@ -96,9 +113,9 @@ func (o *outageTracker) recordReceipt(repo int, sent, now time.Duration) {
 	if o == nil || o.openCount.Load() == 0 {
 		return
 	}
-	p := o.partitionOf[repo]
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	p := o.partitionOf[repo]
 	o.open = slices.DeleteFunc(o.open, func(x *outage) bool {
 		if sent >= x.at {
 			delete(x.missing, p)

@@ -45,6 +45,18 @@ func TestOutageEndsWithTheLastPartition(t *testing.T) {
 	}
 }
 
+func TestOutageWaitsForBothHalvesOfASplitPartition(t *testing.T) {
+	o, said := newTestOutages()
+	o.begin("kill", "kill node-2", 100*ms)()
+	o.recordReceipt(1, 100*ms, 101*ms)
+	o.repartition([]int{14, 18, 15, 18})
+	o.recordReceipt(0, 200*ms, 201*ms)
+	o.recordReceipt(2, 300*ms, 400*ms)
+	if want := []string{"kill node-2", "all 3 partitions recovered 300ms after: kill node-2"}; !slices.Equal(*said, want) {
+		t.Errorf("said %q", *said)
+	}
+}
+
 func TestOutagesSummary(t *testing.T) {
 	o, _ := newTestOutages()
 	back := func(at time.Duration) { o.recordReceipt(0, at, at); o.recordReceipt(1, at, at) }

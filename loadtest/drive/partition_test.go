@@ -14,6 +14,9 @@ func TestPartitionsOf(t *testing.T) {
 		repos[i] = fmt.Sprint("repo-", i)
 	}
 	c := &client.ClusterInfo{HashSeed: 7, Partitions: make([]client.PartitionInfo, 16)}
+	for i := range c.Partitions {
+		c.Partitions[i].ID = uint32(i)
+	}
 	of := partitionsOf(repos, c)
 	counts := make([]int, 16)
 	for _, p := range of {
@@ -25,6 +28,10 @@ func TestPartitionsOf(t *testing.T) {
 	// Golden: what the relay does with this seed, and part of its storage format.
 	if want := []int{11, 10, 3, 14, 12, 11, 3, 9}; !slices.Equal(of[:8], want) {
 		t.Errorf("got %v", of[:8])
+	}
+	c.Partitions[11].ID = 10 // a partition that is not split yet is listed twice
+	if got := partitionsOf(repos, c); got[0] != 10 || got[1] != 10 {
+		t.Errorf("in the middle of a doubling: %v", got[:2])
 	}
 	c.HashSeed = 0
 	if got := partitionsOf(repos, c); slices.Max(got) != 0 {

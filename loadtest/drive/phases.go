@@ -111,6 +111,20 @@ func (r *testRun) startPublishing(ctx context.Context, readers int) (stop func()
 	return r.start(ctx, tasks...)
 }
 
+// startFixedRate publishes at the fixed rate and reads repository heads, after a scenario has filled its backlog. No packet may be in
+// flight. The returned function may be called twice.
+func (r *testRun) startFixedRate(ctx context.Context) (stop func()) {
+	p := r.publisher
+	p.rate, p.precise, p.stream = r.o.Rate, true, r.cfg.Stream
+	p.ackLatency.begin = r.clock.now()
+	r.gap.Begin(r.clock.now())
+	stopPublishing := r.startPublishing(ctx, headReaders)
+	return sync.OnceFunc(func() {
+		r.gap.End(r.clock.now())
+		stopPublishing()
+	})
+}
+
 // publishCount sends n packets of a stream and waits for their receipts.
 func (r *testRun) publishCount(ctx context.Context, stream workload.Stream, n int64) error {
 	sending, stop := context.WithCancel(ctx)

@@ -55,6 +55,7 @@ type publisher struct {
 	gap        *report.Gap
 	outages    *outageTracker
 	sites      *sitesScenario
+	splits     *splitRecorder
 	// onReceipt, if set, is called for each receipt.
 	onReceipt func(due, latency time.Duration)
 	history   *history.Recorder

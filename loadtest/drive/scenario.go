@@ -48,6 +48,8 @@ func newScenario(ctx context.Context, r *testRun) (scenario, error) {
 		return prepareTenants(ctx, r)
 	case options.Weekend:
 		return newWeekendScenario(r), nil
+	case options.Doubling:
+		return newDoublingScenario(r), nil
 	}
 	return nil, nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/waystation/waystation/client"
@@ -44,7 +43,7 @@ var errUnfinished = errors.New("step not finished")
 func newWeekendScenario(r *testRun) *weekendScenario {
 	w := &weekendScenario{r: r, params: &r.o.Scenario.Weekend, fleet: r.cfg.Fleet, stopLoad: func() {}, stopWorkers: func() {}}
 	r.publisher.maxUnsettled, r.publisher.onReceipt = 0, w.steps.recordReceipt
-	// The overall latencies cover the fixed rate: see startLoad.
+	// The overall latencies cover the fixed rate: see startFixedRate.
 	r.publisher.ackLatency.begin, r.publisher.ackLatency.end = maxRunDuration, maxRunDuration
 	r.handler.deliveryLatency.begin, r.handler.deliveryLatency.end = 0, maxRunDuration
 	return w
@@ -100,7 +99,7 @@ func (w *weekendScenario) runSteps(ctx context.Context) error {
 		{name: "empty", chosen: has(options.Work), do: w.publishFor(5 * linger), limit: limit},
 		{name: "fill", chosen: true, do: w.fill, limit: limit},
 		// Step "steady" measures the latency at the fixed rate, with a full backlog and no other activity.
-		{name: "steady", chosen: true, limit: limit, linger: linger, do: func(context.Context) error { w.startLoad(ctx); return nil }},
+		{name: "steady", chosen: true, limit: limit, linger: linger, do: func(context.Context) error { w.stopLoad = w.r.startFixedRate(ctx); return nil }},
 		{name: "return", chosen: has(options.Return), do: w.restartNode, limit: limit, linger: linger, hasReceiptGoal: true},
 		// The partitions that the lost node led wait for an election, whatever the backlog.
 		{name: "lose", chosen: has(options.Replace), do: w.loseNode, limit: limit, linger: linger},
@@ -176,20 +175,6 @@ func (w *weekendScenario) publish(ctx context.Context, n int64) error {
 	}
 	w.r.publisher.rate, w.r.publisher.precise = 0, false
 	return w.r.publishCount(ctx, w.r.cfg.Stream, n)
-}
-
-// startLoad publishes at the fixed rate and reads repository heads, until stopLoad. No packet may be
-// in flight.
-func (w *weekendScenario) startLoad(ctx context.Context) {
-	r, p := w.r, w.r.publisher
-	p.rate, p.precise, p.stream = r.o.Rate, true, r.cfg.Stream
-	p.ackLatency.begin = r.clock.now()
-	r.gap.Begin(r.clock.now())
-	stop := r.startPublishing(ctx, headReaders)
-	w.stopLoad = sync.OnceFunc(func() {
-		r.gap.End(r.clock.now())
-		stop()
-	})
 }
 
 func (w *weekendScenario) restartNode(ctx context.Context) error {

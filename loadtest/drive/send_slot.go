@@ -65,6 +65,7 @@ func (s *sendSlot) recordResult(a *publishResult, key int) {
 		p.gap.Event(now)
 		p.outages.recordReceipt(s.repo, s.due, now)
 		p.sites.recordReceipt(s.repo, s.due, now-s.due)
+		p.splits.recordReceipt(s.repo, s.due, now)
 		if p.onReceipt != nil {
 			p.onReceipt(s.due, now-s.due)
 		}

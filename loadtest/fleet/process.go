@@ -33,6 +33,8 @@ type Spec struct {
 	// Lossy makes a kill lose unsynced data. Seed decides which data is lost.
 	Lossy bool
 	Seed  uint64
+	// HaltsInSplits makes the node log through HaltInSplits.
+	HaltsInSplits bool
 	// LogBytes, if not 0, limits the node's raft logs.
 	LogBytes int64
 	// MemoryLimit is the process's GOMEMLIMIT. If it is empty, the variable is inherited.

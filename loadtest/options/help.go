@@ -63,6 +63,13 @@ Scenarios, with the defaults of their parameters:
       loss. The disk must be free within 60s. memory=N limits each node to
       N MiB. The temporary folder needs at least 3.3 times the backlog and
       1.6 GB.
+  --scenario doubling[:backlog=5GB,kills=true]
+      Fills a backlog in a million repositories on three nodes. Under load,
+      three more nodes join, and the 6 partitions are doubled twice. One node
+      after another is killed, at each step of a split in turn. The replicas
+      must agree afterwards. With kills=false, no attempt may be charged, and
+      each receipt must arrive within 2s. The temporary folder needs at least
+      6 times the backlog and 3.3 GB.
 
 Several sites, with the leaders and the senders in the first:
   go run ./loadtest --sites a,b,c --rtt 20ms,80ms,80ms --prefer a --rate 2000

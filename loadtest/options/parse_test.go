@@ -57,6 +57,11 @@ func TestParse(t *testing.T) {
 			o.Workload, o.Nodes, o.Size, o.Rate, o.Workers, o.Work = Synthetic, 3, 10240, 500, 4, false
 			o.Duration, o.Drain = time.Minute, 30*time.Minute
 		})},
+		{"--scenario doubling:backlog=100MB,kills=false --repos 20000", with(func(o *Options) {
+			o.Scenario = Scenario{Name: Doubling, Doubling: DoublingParams{Backlog: 100e6}}
+			o.Workload, o.Nodes, o.Repos, o.Size, o.Rate, o.Workers = Synthetic, 3, 20_000, 2048, 1000, 4
+			o.Lease, o.Duration, o.Drain = 10*time.Second, 5*time.Minute, 30*time.Minute
+		})},
 		{"--scenario burst:hot=8,memory=256 --rate 10", with(func(o *Options) {
 			o.Scenario = Scenario{Name: BurstScenario, Hot: 8, Memory: 256}
 			o.Workload, o.Rate, o.Duration, o.Window = Synthetic, 10, 60*time.Second, 1<<17
@@ -113,6 +118,9 @@ func TestParseRefuses(t *testing.T) {
 		{"--scenario burst --target a:1", "leave --target out"},
 		{"--scenario burst:memory=100", "256 MiB or more"},
 		{"--scenario burst:hot=0.5", "number of repositories"},
+		{"--scenario doubling:backlog=20", "such as 20GB"},
+		{"--scenario doubling:kills=some", "not a valid value"},
+		{"--scenario doubling:backlog=100MB", "lower --repos"},
 		{"--scenario weekend:backlog=20", "such as 20GB"},
 		{"--scenario weekend:backlog=1GB,missed=2GB", "cannot be larger"},
 		{"--scenario weekend:steps=rest", "joined by +"},

@@ -34,6 +34,8 @@ const (
 	Weekend ScenarioName = "weekend"
 	// Tenants lets one team flood the cluster at times, beside another team's steady load.
 	Tenants ScenarioName = "tenants"
+	// Doubling fills a large backlog, and then adds nodes and doubles the partitions twice under load.
+	Doubling ScenarioName = "doubling"
 )
 
 // Scenario is the value of --scenario; the zero value means none. A scenario changes the defaults
@@ -62,6 +64,8 @@ type Scenario struct {
 	Weekend WeekendParams
 	// Tenants holds the other parameters of that scenario.
 	Tenants TenantsParams
+	// Doubling holds the parameters of that scenario.
+	Doubling DoublingParams
 }
 
 // scenarios holds each scenario's default parameters and default flags. weekend.go has further defaults for the
@@ -79,6 +83,8 @@ var scenarios = map[ScenarioName]struct{ params, flags string }{
 	// Each worker has 16 handlers. The test runs until all steps are done. The duration flag only determines the interval
 	// of the progress lines and samples.
 	Weekend: {"memory=0", "nodes=3 size=10240 rate=500 workers=4 drain=30m duration=1m"},
+	// This scenario also runs until its steps are done.
+	Doubling: {"backlog=5GB,kills=true", "nodes=3 repos=1000000 size=2048 rate=1000 workers=4 lease=10s drain=30m duration=5m"},
 }
 
 // ParseScenario reads "workers-die", "workers-die:every=3s" or "backlog:depth=10,small=0.1".
@@ -87,7 +93,7 @@ func ParseScenario(s string) (Scenario, error) {
 	sc := Scenario{Name: ScenarioName(name)}
 	defaults, known := scenarios[sc.Name]
 	if !known {
-		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, BurstScenario, Crowd, Namespaces, Soak, Tenants, Weekend)
+		return sc, fmt.Errorf("scenario %q: must be %s, %s, %s, %s, %s, %s, %s, %s, %s or %s", name, WorkersDie, Isolation, Backlog, BurstScenario, Crowd, Namespaces, Soak, Tenants, Weekend, Doubling)
 	}
 	if sc.Name == Weekend {
 		sc.Weekend = WeekendParams{Backlog: 2e9, Allowance: defaultAllowance, Steps: []Step{Return, Replace, Work, Free}}
@@ -108,6 +114,7 @@ func (s *Scenario) set(param string) (err error) {
 			"every": &s.Every, "memory": &s.Memory, "hot": &s.Hot, "depth": &s.Depth, "small": &s.Small,
 			"connections": &s.Connections, "kind": &s.Kind, "count": &s.Namespaces, "idle": &s.Idle,
 			"capacity": &s.Tenants.Capacity, "wrong-keys": &s.Tenants.WrongKeys,
+			"backlog": &s.Doubling.Backlog, "kills": &s.Doubling.Kills,
 		}[key]
 	}
 	switch field := field.(type) {
@@ -115,6 +122,12 @@ func (s *Scenario) set(param string) (err error) {
 		*field, err = time.ParseDuration(value)
 	case *int:
 		*field, err = strconv.Atoi(value)
+	case *int64:
+		if *field, err = parseSize(value); err != nil {
+			return fmt.Errorf("scenario %s: %s=%q: %w", s.Name, key, value, err)
+		}
+	case *bool:
+		*field, err = strconv.ParseBool(value)
 	case *float64:
 		*field, err = strconv.ParseFloat(value, 64)
 	case *string:
@@ -200,6 +213,8 @@ func (o *Options) validateScenario(need rule) {
 		o.validateWeekend(need)
 	case Tenants:
 		o.validateTenants(need)
+	case Doubling:
+		o.validateDoubling(need)
 	}
 }
 
@@ -209,6 +224,17 @@ func (s *Scenario) MemoryLimit() string {
 		return ""
 	}
 	return strconv.Itoa(s.Memory) + "MiB"
+}
+
+// DiskNeeded returns the least free disk space, in bytes, for all nodes together. It is 0 for a scenario without a large backlog.
+func (s *Scenario) DiskNeeded() int64 {
+	switch s.Name {
+	case Weekend:
+		return s.Weekend.DiskNeeded()
+	case Doubling:
+		return s.Doubling.DiskNeeded()
+	}
+	return 0
 }
 
 // ExtraRepos returns the number of repositories that the scenario needs in addition to --repos.
