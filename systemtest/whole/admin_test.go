@@ -216,8 +216,16 @@ func (u *randomUser) moveLeaders(rng *rand.Rand, m *machine) {
 
 // drain drains a node or, with undo, cancels the drain.
 func (u *randomUser) drain(m *machine, undo bool) {
+	u.callAsRoot(fmt.Sprintf("drain %s, undo: %v", m.name, undo), func(ctx context.Context, api waystationv1.WaystationClient) error {
+		_, err := api.DrainNode(ctx, &waystationv1.DrainNodeRequest{Node: m.name, Undo: undo})
+		return err
+	})
+}
+
+// callAsRoot repeats a gRPC call on one node after another. It reports a violation unless the call succeeds in time.
+func (u *randomUser) callAsRoot(what string, call func(context.Context, waystationv1.WaystationClient) error) {
 	dial := u.cluster.net.card(clientHost).dial
-	err := u.withTimeout(fmt.Sprintf("drain %s, undo: %v", m.name, undo), func(ctx context.Context) (err error) {
+	err := u.withTimeout(what, func(ctx context.Context) (err error) {
 		for try := 0; ; try++ {
 			at := u.cluster.machines[try%len(u.cluster.machines)]
 			conn, e := grpc.NewClient("passthrough:///"+at.addr(grpcPort), grpc.WithTransportCredentials(u.cluster.secrets.transport()),
@@ -225,8 +233,7 @@ func (u *randomUser) drain(m *machine, undo bool) {
 			if e != nil {
 				return e
 			}
-			_, err = waystationv1.NewWaystationClient(conn).DrainNode(u.cluster.secrets.root.signCall(ctx), &waystationv1.DrainNodeRequest{Node: m.name, Undo: undo})
-			err = errors.Join(err, conn.Close())
+			err = errors.Join(call(u.cluster.secrets.root.signCall(ctx), waystationv1.NewWaystationClient(conn)), conn.Close())
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
@@ -234,6 +241,6 @@ func (u *randomUser) drain(m *machine, undo bool) {
 		}
 	})
 	if err != nil {
-		u.violate("drain %s: %v", m.name, err)
+		u.violate("%s: %v", what, err)
 	}
 }

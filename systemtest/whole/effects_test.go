@@ -23,6 +23,7 @@ var effects = []string{
 	"next steps published", "next steps not published",
 	"unordered", "unordered: forgotten and used again", "id by content: reused", "id by content: renewed", "copy under a known id",
 	"erased from the disks", "detached from a small log",
+	"partitions doubled", "doubling stopped halfway", "doubling resumed", "outage during a doubling",
 }
 
 // tally counts how often each effect has occurred, summed over all seeds.

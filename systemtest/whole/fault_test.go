@@ -14,6 +14,11 @@ func (u *randomUser) faultLoop(rng *rand.Rand) {
 	for u.pause(rng, 90*time.Second) {
 		m := pick(rng, u.cluster.machines...)
 		fault := rng.IntN(8)
+		select {
+		case u.beforeFault <- struct{}{}:
+			sleep(time.Duration(rng.Int64N(int64(splitTime))))
+		default:
+		}
 		u.logger.Info("fault", "kind", fault, "machine", m.name)
 		u.count("fault")
 		end, endOutage := u.faults.begin(), func() {}

@@ -60,6 +60,7 @@ func (u *randomUser) finish() {
 			u.checkHistory(g)
 		}
 		u.checkSharedLimit()
+		u.checkReplicasAgree()
 	}
 	for _, c := range clients {
 		c.Close()

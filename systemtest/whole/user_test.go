@@ -28,6 +28,9 @@ type randomUser struct {
 	groups  []*groupLedger
 	brisk   bool // if true, the run uses mostly fast handlers, one priority and bursts, so that leases can grow
 
+	// beforeFault announces a fault to doublingLoop. It is nil if the run keeps its partitions.
+	beforeFault chan struct{}
+
 	// Each of these fields is used by one goroutine during the run, and by the final checks afterwards.
 	shared        history[limits]
 	deletedGroups []*groupLedger
@@ -103,6 +106,9 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(u.sharedLimitLoop)
 	u.startTask(func(rng *rand.Rand) { u.controlLoop(rng, operator) })
 	u.startTask(func(rng *rand.Rand) { u.pushLoop(rng, pusher) })
+	if seed%4 != 2 {
+		u.beforeFault = make(chan struct{})
+	}
 	u.startTask(u.faultLoop)
 	for _, g := range u.groups {
 		u.startTask(func(rng *rand.Rand) { u.workerLoop(rng, g) })
@@ -114,6 +120,9 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	}
 	if u.brisk {
 		u.startTask(func(rng *rand.Rand) { u.bulkPublishLoop(rng, 1000, 50) })
+	}
+	if u.beforeFault != nil {
+		u.startTask(u.doublingLoop)
 	}
 	for end := time.Now().Add(unrest); time.Now().Before(end) && u.noViolations(); {
 		sleep(time.Second)
