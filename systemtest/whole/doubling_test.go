@@ -107,7 +107,7 @@ func (o *partitionOperator) progress() (count int, running string) {
 // checkReplicasAgree does what `waystation verify` does. The call is repeated while a replica cannot be compared.
 func (u *randomUser) checkReplicasAgree() {
 	u.callAsRoot("verify", func(ctx context.Context, api waystationv1.WaystationClient) error {
-		verified, err := api.VerifyCluster(ctx, &waystationv1.VerifyClusterRequest{})
+		verified, err := api.VerifyCluster(ctx, &waystationv1.VerifyClusterRequest{LimitMs: uint32((callTimeout / 5).Milliseconds())})
 		for _, g := range verified.GetGroups() {
 			if g.GetError() != "" || len(g.GetReplicas()) == 0 {
 				err = fmt.Errorf("not compared: %v", g)
