@@ -124,7 +124,7 @@ func (c *Split) apply(v *View, at ApplyContext) ApplyEffects {
 		ch.addChild(RaftGroupOf(child), v.DesiredReplicas(RaftGroupOf(c.Parent)))
 	}
 	ch.putCluster()
-	ch.logOperation("group %d is split: the cluster has %d partitions", RaftGroupOf(c.Parent), l.Count()+1)
+	ch.logOperation("partition %d is split: the cluster has %d partitions", l.AfterSplit().Number(c.Parent), l.Count()+1)
 	return ch.finish(Result{})
 }
 

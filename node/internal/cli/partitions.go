@@ -204,7 +204,7 @@ func runPartitionsStop(ctx context.Context, cmd *command.Invocation) error {
 	}
 	text := "no doubling is running\n"
 	if resp.GetStopped() {
-		text = fmt.Sprintf("the doubling stops at %d partitions, or at one more if a split is already switching over: `partitions double` completes it\n", resp.GetPartitions())
+		text = fmt.Sprintf("the doubling stops at %d partitions, or at one more if a split is already switching over: `partitions double` starts it again\n", resp.GetPartitions())
 	}
 	if resp.GetAutoTurnedOff() {
 		text += "the automatic doubling is now off: `partitions auto --max N` turns it on again\n"

@@ -192,8 +192,12 @@ func (n *node) reportDamage(d storage.Damage) {
 
 // followLayout passes meta's layout to the relay. It runs in the apply loop.
 func (n *node) followLayout(v *meta.View) {
-	if err := n.relay.SetLayout(v.Cluster.Layout()); err != nil {
+	before, l := n.relay.Layout(), v.Cluster.Layout()
+	if err := n.relay.SetLayout(l); err != nil {
 		n.logger.Error("the new partitions are not used", slog.Any("error", err))
+	} else if l.Splits > before.Splits {
+		parent := before.NextParent()
+		n.logger.Info("partition is split: its halves replace its replica", "partition", l.Number(parent), "group", meta.RaftGroupOf(parent), "partitions", l.Count())
 	}
 	n.splitter.Notify()
 }

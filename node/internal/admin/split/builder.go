@@ -84,7 +84,7 @@ func (b *Builder) Progress() (copied, total int64) {
 // Neither child may have a replica on this node.
 func (b *Builder) Advance(ctx context.Context) (caughtUp bool, err error) {
 	if b.runs(0) || b.runs(1) {
-		return false, fmt.Errorf("prepare the split of partition %d: a child already runs", b.cfg.Parent)
+		return false, errors.New("prepare the halves: one of them already runs")
 	}
 	begin, first := time.Now(), b.halves == nil
 	err = b.runRound(&round{Builder: b, ctx: ctx, background: true})
@@ -93,7 +93,7 @@ func (b *Builder) Advance(ctx context.Context) (caughtUp bool, err error) {
 		return false, b.Discard()
 	}
 	if err != nil {
-		return false, errors.Join(fmt.Errorf("prepare the split of partition %d: %w", b.cfg.Parent, err), b.Discard())
+		return false, errors.Join(fmt.Errorf("prepare the halves: %w", err), b.Discard())
 	}
 	if first || time.Since(begin) > shortRound {
 		return false, nil
@@ -119,7 +119,7 @@ func (b *Builder) Finish(ctx context.Context, confs [2][]byte) error {
 	}
 	index, err := b.split.SealIndex(applied.Reader(b.cfg.State))
 	if err != nil || index == 0 {
-		return errors.Join(fmt.Errorf("finish the split of partition %d: it is not sealed", b.cfg.Parent), err)
+		return errors.Join(errors.New("finish the halves: the partition is not sealed"), err)
 	}
 	defer b.stop()
 	if err = b.runRound(r); errors.Is(err, errOutdated) {
@@ -131,7 +131,7 @@ func (b *Builder) Finish(ctx context.Context, confs [2][]byte) error {
 		err = r.complete(index, confs)
 	}
 	if err != nil {
-		return fmt.Errorf("finish the split of partition %d: %w", b.cfg.Parent, err)
+		return fmt.Errorf("finish the halves: %w", err)
 	}
 	b.written = [2]bool{}
 	b.releaseScrubs()
@@ -183,7 +183,7 @@ func Wipe(state *storage.State, id partition.ID) error {
 		err = install(state, id, stage)
 	}
 	if err != nil {
-		return fmt.Errorf("delete the records of partition %d: %w", id, err)
+		return fmt.Errorf("delete the records of group %d: %w", meta.RaftGroupOf(id), err)
 	}
 	return nil
 }
