@@ -14,8 +14,8 @@ import (
 )
 
 type (
-	splitAnswers = map[identity.NodeID]*peerv1.DescribeSplitResponse
-	nodeReports  = map[identity.NodeID]*peerv1.ReportResponse
+	splitAnswers  = map[identity.NodeID]*peerv1.DescribeSplitResponse
+	reportsByNode = map[identity.NodeID]*peerv1.ReportResponse
 )
 
 // askSplitters returns the nodes' progress. It asks nobody unless a doubling runs.
@@ -27,7 +27,7 @@ func (a *Admin) askSplitters(ctx context.Context, v *meta.View) splitAnswers {
 }
 
 // describeDoubling returns nil if there is nothing to report.
-func (a *Admin) describeDoubling(v *meta.View, answers splitAnswers, reports nodeReports) *waystationv1.Doubling {
+func (a *Admin) describeDoubling(v *meta.View, answers splitAnswers, reports reportsByNode) *waystationv1.Doubling {
 	l := v.Cluster.Layout()
 	d := &waystationv1.Doubling{State: "idle", Partitions: uint32(l.Count()), AutoMax: uint32(v.Cluster.Doubling.AutoMax)}
 	target, running := runningTarget(v)
@@ -76,7 +76,7 @@ func describeSplitters(v *meta.View, g storage.RaftGroupID, withIdle bool, answe
 }
 
 // splitWaitsFor names the first unmet condition for the seal of a raft group.
-func (a *Admin) splitWaitsFor(v *meta.View, g storage.RaftGroupID, nodes []*waystationv1.SplitProgress, reports nodeReports) string {
+func (a *Admin) splitWaitsFor(v *meta.View, g storage.RaftGroupID, nodes []*waystationv1.SplitProgress, reports reportsByNode) string {
 	inState := func(states ...string) string {
 		var names []string
 		for _, n := range nodes {

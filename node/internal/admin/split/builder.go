@@ -30,8 +30,9 @@ type BuilderConfig struct {
 }
 
 const (
-	// shortRound is the longest round after which the children count as caught up.
-	shortRound = 250 * time.Millisecond
+	// The children count as caught up after a round of at most shortRound. Each longer round adds roundLeeway to that time, up to
+	// slowestRound. A node that is short of CPU would otherwise never be ready, and it needs more partitions most.
+	shortRound, roundLeeway, slowestRound = 250 * time.Millisecond, 100 * time.Millisecond, 2 * time.Second
 	// longRound is the time since the last view after which a round is too long to pin the parent's log.
 	longRound = 10 * time.Second
 	// flushInterval is the least time between two flushes for short rounds. Each flush leaves a small table to compact.
@@ -59,6 +60,7 @@ type Builder struct {
 	view      *cluster.StateView // the state that the children have reached
 	viewedAt  time.Time
 	flushedAt time.Time
+	leeway    time.Duration
 	lastErase uint64 // just before the first view
 	watch     *storage.Watch
 	carried   *storage.ChangeLog // the writes around the opening of view, which may be before or after it
@@ -95,7 +97,8 @@ func (b *Builder) Advance(ctx context.Context) (caughtUp bool, err error) {
 	if err != nil {
 		return false, errors.Join(fmt.Errorf("prepare the halves: %w", err), b.Discard())
 	}
-	if first || time.Since(begin) > shortRound {
+	if first || time.Since(begin) > shortRound+b.leeway {
+		b.leeway = min(b.leeway+roundLeeway, slowestRound-shortRound)
 		return false, nil
 	}
 	if time.Since(b.flushedAt) >= flushInterval {
