@@ -41,15 +41,16 @@ func (e *Engine) AddChildren(start storage.LogPosition, children ...Child) error
 	return nil
 }
 
-// firstCampaigns is how often ElectFirstLeader tries, with the pause firstCampaignPause. The election timeout takes over afterwards.
-const firstCampaigns, firstCampaignPause = 50, 20 * time.Millisecond
+// The pause between two campaigns of ElectFirstLeader grows between these bounds. The election timeout takes over afterwards.
+const minCampaignPause, maxCampaignPause = 20 * time.Millisecond, 250 * time.Millisecond
 
 // ElectFirstLeader makes this node's replica of a new group campaign at once. The other replicas may start a moment later, so it
-// tries again until the group has left its first term. It blocks for at most a second.
-func (e *Engine) ElectFirstLeader(id storage.RaftGroupID, firstTerm uint64) {
+// tries again until the group has a leader. Each campaign abandons the previous one, so the pauses must outgrow an election.
+// It blocks for about a second at most.
+func (e *Engine) ElectFirstLeader(id storage.RaftGroupID) {
 	g := e.group(id)
-	for i := 0; g != nil && i < firstCampaigns && g.status.Load().Term <= firstTerm; i++ {
-		if !g.post(func(in *groupInput) { in.campaign = true }) || !cadence.Sleep(e.ctx, firstCampaignPause) {
+	for pause := minCampaignPause; g != nil && pause < maxCampaignPause && g.status.Load().Leader == 0; pause += pause / 4 {
+		if !g.post(func(in *groupInput) { in.campaign = true }) || !cadence.Sleep(e.ctx, pause) {
 			return
 		}
 	}

@@ -143,7 +143,7 @@ func (j *job) startChildren(ctx context.Context, v *meta.View, seal storage.LogP
 	}
 	var elections sync.WaitGroup
 	for _, c := range children {
-		elections.Go(func() { j.cfg.Engine.ElectFirstLeader(c.Group, start.Term) })
+		elections.Go(func() { j.cfg.Engine.ElectFirstLeader(c.Group) })
 	}
 	elections.Wait()
 	return true, nil
