@@ -76,7 +76,9 @@ func TestTenantsShareALimitByCost(t *testing.T) {
 		d.sendEach(600, 1, wire.PacketFields{RepoID: "small/", Cost: 100})
 		w := d.slowWorker(16)
 		w.priorities(t, 40)
-		w.wantShares(t, map[string]int{"l": 80, "s": 320})
+		if n := strings.Count(w.priorities(t, 400), "l"); n < 60 || n > 100 { // usually 72 to 87; shares by packets would give 200
+			t.Errorf("%d of 400 packets are large, want about 80", n)
+		}
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage"
@@ -45,6 +46,7 @@ func TestBrakesAskForVoters(t *testing.T) {
 	const room, low, silent = 1, -1, 0
 	disks, strained := [4]int64{}, 0.0
 	b := admissionControl{
+		partitions:  func() []*actors.Partition { return nil },
 		voters:      func(g storage.RaftGroupID) []identity.NodeID { return []identity.NodeID{{0}, {1}, {2}}[:g] },
 		headroom:    func(n identity.NodeID) (int64, bool) { return disks[n[0]], disks[n[0]] != silent },
 		logPressure: func(storage.RaftGroupID) float64 { return strained },
