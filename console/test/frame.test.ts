@@ -87,7 +87,8 @@ test("a hidden tab asks nothing, and asks at once when it is shown", async (t) =
 
 test("an answer that breaks a page leaves the menu working", async (t) => {
   const node = await production();
-  const prepare = (fresh: Page) => fresh.removeAllListeners("pageerror").route("**/v1/cluster", (route) => route.fulfill({ json: {} }));
+  const json = { partitions: [] }; // the page fails on the missing nodes
+  const prepare = (fresh: Page) => fresh.removeAllListeners("pageerror").route("**/v1/cluster", (route) => route.fulfill({ json }));
   const page = await open(t, node, "#/cluster", { prepare });
   await see(page, "This page cannot be shown");
   await page.getByRole("link", { name: "Access" }).click();

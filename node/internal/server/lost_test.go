@@ -166,7 +166,7 @@ func (f *fixture) withLostEntries(earlier bool, entries ...storage.Entry) *node 
 	last := entries[len(entries)-1].Index
 	f.reportDamage(storage.Damage{Group: 1, Err: &cluster.DivergenceError{From: 6, Commit: last, Last: last, MayStartEarlier: earlier}})
 	synctest.Wait()
-	return &node{cfg: &config.Config{DataDir: f.t.TempDir()}, engine: f.engine, member: f.member, stores: &stores{log: log}}
+	return &node{meta: f.meta, cfg: &config.Config{DataDir: f.t.TempDir()}, engine: f.engine, member: f.member, stores: &stores{log: log}}
 }
 
 func TestLostPacketsAreSavedOnce(t *testing.T) {
@@ -185,7 +185,7 @@ func TestLostPacketsAreSavedOnce(t *testing.T) {
 		text, err := os.ReadFile(filepath.Join(dir, "partition-0.entries-6-7.packets-2.unreadable-1.jsonl"))
 		testkit.NoError(t, err)
 		testkit.Equal(t, "lines with the cluster's id", strings.Count(string(text), f.meta.View().Cluster.ID.String()), 2)
-		restarted := &node{cfg: n.cfg, logger: n.logger, engine: n.engine, member: n.member, stores: n.stores}
+		restarted := &node{meta: n.meta, cfg: n.cfg, logger: n.logger, engine: n.engine, member: n.member, stores: n.stores}
 		testkit.NoError(t, restarted.saveLostPackets(1))
 
 		testkit.NoError(t, os.RemoveAll(dir)) // the operator has sent them again
