@@ -55,7 +55,7 @@ func (h *Handler) RedriveOrDiscard(ctx context.Context, o DeadLetterCommand) (do
 		c.advance(page.Next)
 	}
 	done.Next = c.String()
-	return done, nil
+	return done, nil //nolint:nilerr // the caller must learn what the earlier commands have done
 }
 
 // LogTimeMs returns the current log time in Unix milliseconds.

@@ -8,8 +8,11 @@ type DoublingParams struct {
 	Kills bool
 }
 
-// In the Doubling scenario, the cluster starts with doublingNodes nodes and grows to DoubledNodes.
-const doublingNodes, DoubledNodes = 3, 6
+// DoubledNodes is the size to which the cluster grows in the Doubling scenario.
+const DoubledNodes = 6
+
+// doublingNodes is the size with which it starts.
+const doublingNodes = 3
 
 // DiskNeeded returns the least free disk space, in bytes, for the nodes together. The backlog has three replicas, and moves and splits
 // may copy each of them before the original is deleted.
