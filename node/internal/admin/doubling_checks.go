@@ -15,6 +15,7 @@ import (
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/config"
+	"github.com/waystation/waystation/node/internal/admin/split"
 	"github.com/waystation/waystation/node/internal/member/peers"
 )
 
@@ -92,10 +93,8 @@ func (s *PeerService) MeasureSplit(context.Context, *peerv1.MeasureSplitRequest)
 	return out, nil
 }
 
-// copyBytes estimates the size of a partition's halves, as split.Builder does. It includes the step by which the Builder writes ahead.
+// copyBytes estimates the size of a partition's halves. It includes the step by which split.Builder writes ahead.
 func (a *Admin) copyBytes(p *actors.Partition) uint64 {
 	payloads := repository.Read(p, func(m *repository.View) int64 { _, bytes := m.Retained(); return int64(bytes) })
-	all, _ := a.State.EstimateDiskUsage(repository.KeyRange(p.ID())) // 0 after an error, which the split then reports
-	spill, _ := a.State.EstimateDiskUsage(repository.SpillRange(p.ID()))
-	return uint64(max(all-spill, 0) + max(payloads, spill) + int64(config.MiB))
+	return uint64(split.EstimateBytes(a.State, p.ID(), payloads) + int64(config.MiB))
 }

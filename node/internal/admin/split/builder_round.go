@@ -127,8 +127,13 @@ func (r *round) estimateBytes() (payloads int64) {
 	if e, ok := r.view.Records().(cluster.SizeEstimator); ok {
 		payloads = e.EstimateBytes()
 	}
-	all, _ := r.cfg.State.EstimateDiskUsage(r.view.Lower, r.view.Upper) // 0 after an error, which the copy then meets too
-	spill, _ := r.cfg.State.EstimateDiskUsage(repository.SpillRange(r.cfg.Parent))
+	return EstimateBytes(r.cfg.State, r.cfg.Parent, payloads)
+}
+
+// EstimateBytes returns about the size of both children of a partition whose payloads have the given size.
+func EstimateBytes(state *storage.State, parent repository.PartitionID, payloads int64) int64 {
+	all, _ := state.EstimateDiskUsage(repository.KeyRange(parent)) // 0 after an error, which the copy then reports
+	spill, _ := state.EstimateDiskUsage(repository.SpillRange(parent))
 	return max(all-spill, 0) + max(payloads, spill)
 }
 
