@@ -39,7 +39,7 @@ type ClusterInfo struct {
 	ClusterID string
 	Name      string
 	Nodes     []NodeInfo
-	// Partitions has one element for each of the equal ranges of hashes. While the cluster doubles its partitions, one that is
+	// Partitions has one element for each of the equal ranges of hashes. During a doubling, a partition that is
 	// not split yet is listed twice, with the same ID. [ClusterInfo.DistinctPartitions] leaves out the repetitions.
 	Partitions []PartitionInfo
 	// HashSeed is the seed of the hash that maps repositories to partitions. See

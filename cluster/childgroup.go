@@ -41,7 +41,7 @@ func (e *Engine) AddChildren(start storage.LogPosition, children ...Child) error
 	return nil
 }
 
-// The pause between two campaigns of ElectFirstLeader grows between these bounds. The election timeout takes over afterwards.
+// The pause between two campaigns of ElectFirstLeader grows between these bounds. Afterwards raft campaigns at its election timeout.
 const minCampaignPause, maxCampaignPause = 20 * time.Millisecond, 250 * time.Millisecond
 
 // ElectFirstLeader makes this node's replica of a new group campaign at once. The other replicas may start a moment later, so it

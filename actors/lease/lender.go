@@ -231,7 +231,7 @@ func setCaps(accounts []account, byPriority bool) (settled bool) {
 			if x.short[r] {
 				supply.waiters, supply.largest = supply.waiters+1, max(supply.largest, x.Need[r])
 			}
-			// Equal caps would give each partition an equal part of a window, whoever its tenants are. Slots keep their caps,
+			// Equal caps would give each partition an equal part of a window, regardless of its tenants. Slots keep their caps,
 			// because they would stand idle during each new loan, and a tenant with few repositories needs only few.
 			supply.inTurn = supply.inTurn || byPriority || x.uneven && repository.Resource(r).HasPeriod()
 		}

@@ -26,7 +26,7 @@ const added, removed uint64 = 1, math.MaxUint64
 type namespaceCounts struct {
 	retained         [Priorities]uint64
 	bytes, deadBytes uint64
-	groupsWithLanes  map[GroupID]bool // it may include groups whose lanes are gone
+	groupsWithLanes  map[GroupID]bool // a group stays listed after its last lane is deleted
 }
 
 type groupCounts struct {

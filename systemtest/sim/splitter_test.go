@@ -206,7 +206,7 @@ func (l *process) electFirstLeaders() {
 		if x := &g.firstElection; x.next <= l.w.now && l.w.now < x.until && g.core.Status().Term <= x.term {
 			x.next = l.w.now + pause
 			g.catchUpTicks()
-			_ = g.core.Campaign() // the election timeout takes over
+			_ = g.core.Campaign() // after an error, raft campaigns again at the election timeout
 			g.drain()
 		}
 	}

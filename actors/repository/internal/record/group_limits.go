@@ -88,7 +88,7 @@ func (p Pool) Home(partitions int) PartitionID {
 	return PartitionID((uint64(p.Group) + p.Shared) % uint64(partitions))
 }
 
-// HomeIn is Home for any layout. When a home is split, its lower child takes over.
+// HomeIn is Home for any layout. When a home is split, its lower child becomes the home.
 func (p Pool) HomeIn(l partition.Layout) PartitionID {
 	id := p.Home(l.Initial)
 	for l.IsRetired(id) {
