@@ -108,6 +108,7 @@ const (
 	LevelFinished      = record.LevelFinished
 	LevelTenants       = record.LevelTenants
 	LevelSplits        = record.LevelSplits
+	LevelQueues        = record.LevelQueues
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )

@@ -89,10 +89,12 @@ const (
 	FeatureTenants = 15
 	// FeatureSplits allows partitions to be split (actors/repository, LevelSplits).
 	FeatureSplits = 16
+	// FeatureQueues allows the rules that clients of SQS need (actors/repository, LevelQueues), and keys that sign requests.
+	FeatureQueues = 17
 )
 
 // Supported returns the feature levels that this program supports.
-func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureSplits} }
+func Supported() Features { return Features{Min: FeatureFirst, Max: FeatureQueues} }
 
 // Has reports whether level is in the range.
 func (f Features) Has(level uint32) bool { return f.Min <= level && level <= f.Max }

@@ -242,7 +242,7 @@ func (x CallSpec_Permission) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Permission.Descriptor instead.
 func (CallSpec_Permission) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229, 0}
 }
 
 // Trait is a property of a call.
@@ -330,7 +330,7 @@ func (x CallSpec_Trait) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CallSpec_Trait.Descriptor instead.
 func (CallSpec_Trait) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229, 1}
 }
 
 // Body is the form of a request's body.
@@ -395,7 +395,7 @@ func (x HttpRoute_Body) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Body.Descriptor instead.
 func (HttpRoute_Body) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230, 0}
 }
 
 // Answer is the form of a successful response.
@@ -448,7 +448,7 @@ func (x HttpRoute_Answer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HttpRoute_Answer.Descriptor instead.
 func (HttpRoute_Answer) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230, 1}
 }
 
 // Shown is the condition under which a JSON key appears in a response.
@@ -511,7 +511,7 @@ func (x JsonField_Shown) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Shown.Descriptor instead.
 func (JsonField_Shown) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231, 0}
 }
 
 // Format selects a JSON notation for a value, instead of the default notation.
@@ -575,7 +575,7 @@ func (x JsonField_Format) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JsonField_Format.Descriptor instead.
 func (JsonField_Format) EnumDescriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231, 1}
 }
 
 // Position numbers the packets that one producer sends to one repository. The relay uses it to keep
@@ -696,7 +696,13 @@ type CodePacket struct {
 	Origin []byte `protobuf:"bytes,20,opt,name=origin,proto3" json:"origin,omitempty"`
 	// Root names the sent packet that began this chain of next packets, as `CLUSTER/SEQUENCE`. CLUSTER is empty for this
 	// cluster. The relay sets this field. `newest_by` compares the ages of packets by their roots.
-	Root          []byte `protobuf:"bytes,21,opt,name=root,proto3" json:"root,omitempty"`
+	Root []byte `protobuf:"bytes,21,opt,name=root,proto3" json:"root,omitempty"`
+	// IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's acceptance. It replaces
+	// the dedup window, and the id does not last longer while the packet waits.
+	IdWindow *durationpb.Duration `protobuf:"bytes,22,opt,name=id_window,json=idWindow,proto3" json:"id_window,omitempty"`
+	// If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no packets, and
+	// its ids and results have expired. The repository's sequences still grow, but need not start at 1 and may have gaps.
+	ForgetIdle    bool `protobuf:"varint,23,opt,name=forget_idle,json=forgetIdle,proto3" json:"forget_idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -876,6 +882,20 @@ func (x *CodePacket) GetRoot() []byte {
 		return x.Root
 	}
 	return nil
+}
+
+func (x *CodePacket) GetIdWindow() *durationpb.Duration {
+	if x != nil {
+		return x.IdWindow
+	}
+	return nil
+}
+
+func (x *CodePacket) GetForgetIdle() bool {
+	if x != nil {
+		return x.ForgetIdle
+	}
+	return false
 }
 
 // Receipt confirms that a packet is durably stored, and gives its sequence within the repository.
@@ -2388,9 +2408,15 @@ func (x *SettlementResult) GetDead() bool {
 }
 
 type LeaseRef struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RepoId        string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
-	LeaseToken    uint64                 `protobuf:"varint,2,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	RepoId     string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
+	LeaseToken uint64                 `protobuf:"varint,2,opt,name=lease_token,json=leaseToken,proto3" json:"lease_token,omitempty"`
+	// LeaseMs applies only to a renewal. The lease then ends this long from now: 0 to 43,200,000 (12 hours). This may shorten
+	// the lease, and survives a change of leader. If the field is absent, the lease restarts with its own length.
+	LeaseMs *uint32 `protobuf:"varint,3,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
+	// Sequence, with lease_ms, gives the time to this packet alone. The lease ends when the times of all its unsettled packets
+	// have passed.
+	Sequence      uint64 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2435,6 +2461,20 @@ func (x *LeaseRef) GetRepoId() string {
 func (x *LeaseRef) GetLeaseToken() uint64 {
 	if x != nil {
 		return x.LeaseToken
+	}
+	return 0
+}
+
+func (x *LeaseRef) GetLeaseMs() uint32 {
+	if x != nil && x.LeaseMs != nil {
+		return *x.LeaseMs
+	}
+	return 0
+}
+
+func (x *LeaseRef) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
 	}
 	return 0
 }
@@ -7023,7 +7063,7 @@ type GroupSettings struct {
 	// Start selects the group's first packets among those stored: earliest, latest, or those accepted
 	// at or after a time (RFC 3339). It cannot be changed later.
 	Start *string `protobuf:"bytes,1,opt,name=start,proto3,oneof" json:"start,omitempty"`
-	// MaxAttempts is the number of failures after which a packet becomes a dead letter.
+	// MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit.
 	MaxAttempts *uint32 `protobuf:"varint,2,opt,name=max_attempts,json=maxAttempts,proto3,oneof" json:"max_attempts,omitempty"`
 	// BackoffBase is the delay after the first failure. The delay doubles with each further failure,
 	// up to backoff_max.
@@ -7117,7 +7157,16 @@ type GroupSettings struct {
 	// MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits.
 	MoreBudgets *string `protobuf:"bytes,66,opt,name=more_budgets,json=moreBudgets,proto3,oneof" json:"more_budgets,omitempty"`
 	// Limit names a shared limit, which applies in addition to the group's own limits. An empty string means none.
-	Limit         *string `protobuf:"bytes,67,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
+	Limit *string `protobuf:"bytes,67,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
+	// OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves no dead letter,
+	// and the group's time_to_live also applies if it is longer than the cluster's retention.
+	OnExpiry *string `protobuf:"bytes,70,opt,name=on_expiry,json=onExpiry,proto3,oneof" json:"on_expiry,omitempty"`
+	// If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is unsettled. A worker
+	// that holds the packet by then loses its lease.
+	LateDone *bool `protobuf:"varint,71,opt,name=late_done,json=lateDone,proto3,oneof" json:"late_done,omitempty"`
+	// Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and 64 KiB. The value
+	// "" removes a label. Labels that are not in the map stay unchanged.
+	Labels        map[string]string `protobuf:"bytes,72,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7416,6 +7465,27 @@ func (x *GroupSettings) GetLimit() string {
 		return *x.Limit
 	}
 	return ""
+}
+
+func (x *GroupSettings) GetOnExpiry() string {
+	if x != nil && x.OnExpiry != nil {
+		return *x.OnExpiry
+	}
+	return ""
+}
+
+func (x *GroupSettings) GetLateDone() bool {
+	if x != nil && x.LateDone != nil {
+		return *x.LateDone
+	}
+	return false
+}
+
+func (x *GroupSettings) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
 }
 
 type Group struct {
@@ -8649,6 +8719,103 @@ func (x *ListGroupsResponse) GetUnanswered() []uint32 {
 	return nil
 }
 
+type ResolveGroupRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// If `current` is true, the node first catches up with the cluster. It always does so before it answers NOT_FOUND.
+	Current       bool `protobuf:"varint,2,opt,name=current,proto3" json:"current,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveGroupRequest) Reset() {
+	*x = ResolveGroupRequest{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveGroupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveGroupRequest) ProtoMessage() {}
+
+func (x *ResolveGroupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveGroupRequest.ProtoReflect.Descriptor instead.
+func (*ResolveGroupRequest) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *ResolveGroupRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ResolveGroupRequest) GetCurrent() bool {
+	if x != nil {
+		return x.Current
+	}
+	return false
+}
+
+type ResolveGroupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         *Group                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveGroupResponse) Reset() {
+	*x = ResolveGroupResponse{}
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveGroupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveGroupResponse) ProtoMessage() {}
+
+func (x *ResolveGroupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveGroupResponse.ProtoReflect.Descriptor instead.
+func (*ResolveGroupResponse) Descriptor() ([]byte, []int) {
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *ResolveGroupResponse) GetGroup() *Group {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
 type PurgeGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -8660,7 +8827,7 @@ type PurgeGroupRequest struct {
 
 func (x *PurgeGroupRequest) Reset() {
 	*x = PurgeGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8672,7 +8839,7 @@ func (x *PurgeGroupRequest) String() string {
 func (*PurgeGroupRequest) ProtoMessage() {}
 
 func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[96]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8685,7 +8852,7 @@ func (x *PurgeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupRequest.ProtoReflect.Descriptor instead.
 func (*PurgeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{96}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PurgeGroupRequest) GetGroup() string {
@@ -8718,7 +8885,7 @@ type PurgeGroupResponse struct {
 
 func (x *PurgeGroupResponse) Reset() {
 	*x = PurgeGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8730,7 +8897,7 @@ func (x *PurgeGroupResponse) String() string {
 func (*PurgeGroupResponse) ProtoMessage() {}
 
 func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[97]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8743,7 +8910,7 @@ func (x *PurgeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeGroupResponse.ProtoReflect.Descriptor instead.
 func (*PurgeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{97}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *PurgeGroupResponse) GetPackets() uint64 {
@@ -8783,7 +8950,7 @@ type GetGroupActivityRequest struct {
 
 func (x *GetGroupActivityRequest) Reset() {
 	*x = GetGroupActivityRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8795,7 +8962,7 @@ func (x *GetGroupActivityRequest) String() string {
 func (*GetGroupActivityRequest) ProtoMessage() {}
 
 func (x *GetGroupActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[98]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8808,7 +8975,7 @@ func (x *GetGroupActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupActivityRequest.ProtoReflect.Descriptor instead.
 func (*GetGroupActivityRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{98}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *GetGroupActivityRequest) GetGroup() string {
@@ -8837,7 +9004,7 @@ type GetGroupActivityResponse struct {
 
 func (x *GetGroupActivityResponse) Reset() {
 	*x = GetGroupActivityResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8849,7 +9016,7 @@ func (x *GetGroupActivityResponse) String() string {
 func (*GetGroupActivityResponse) ProtoMessage() {}
 
 func (x *GetGroupActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[99]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8862,7 +9029,7 @@ func (x *GetGroupActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetGroupActivityResponse.ProtoReflect.Descriptor instead.
 func (*GetGroupActivityResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{99}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetGroupActivityResponse) GetRunning() []*RunningPacket {
@@ -8914,7 +9081,7 @@ type RunningPacket struct {
 
 func (x *RunningPacket) Reset() {
 	*x = RunningPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8926,7 +9093,7 @@ func (x *RunningPacket) String() string {
 func (*RunningPacket) ProtoMessage() {}
 
 func (x *RunningPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[100]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8939,7 +9106,7 @@ func (x *RunningPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningPacket.ProtoReflect.Descriptor instead.
 func (*RunningPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{100}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RunningPacket) GetRepoId() string {
@@ -8991,7 +9158,7 @@ type TenantActivity struct {
 
 func (x *TenantActivity) Reset() {
 	*x = TenantActivity{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9003,7 +9170,7 @@ func (x *TenantActivity) String() string {
 func (*TenantActivity) ProtoMessage() {}
 
 func (x *TenantActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[101]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9016,7 +9183,7 @@ func (x *TenantActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantActivity.ProtoReflect.Descriptor instead.
 func (*TenantActivity) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{101}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *TenantActivity) GetName() string {
@@ -9059,7 +9226,7 @@ type GetPositionRequest struct {
 
 func (x *GetPositionRequest) Reset() {
 	*x = GetPositionRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9071,7 +9238,7 @@ func (x *GetPositionRequest) String() string {
 func (*GetPositionRequest) ProtoMessage() {}
 
 func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[102]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9084,7 +9251,7 @@ func (x *GetPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionRequest.ProtoReflect.Descriptor instead.
 func (*GetPositionRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{102}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetPositionRequest) GetGroup() string {
@@ -9124,7 +9291,7 @@ type GetPositionResponse struct {
 
 func (x *GetPositionResponse) Reset() {
 	*x = GetPositionResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9136,7 +9303,7 @@ func (x *GetPositionResponse) String() string {
 func (*GetPositionResponse) ProtoMessage() {}
 
 func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[103]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9149,7 +9316,7 @@ func (x *GetPositionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetPositionResponse.ProtoReflect.Descriptor instead.
 func (*GetPositionResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{103}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *GetPositionResponse) GetQueued() bool {
@@ -9196,7 +9363,7 @@ type RetryNowRequest struct {
 
 func (x *RetryNowRequest) Reset() {
 	*x = RetryNowRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9208,7 +9375,7 @@ func (x *RetryNowRequest) String() string {
 func (*RetryNowRequest) ProtoMessage() {}
 
 func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[104]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9221,7 +9388,7 @@ func (x *RetryNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowRequest.ProtoReflect.Descriptor instead.
 func (*RetryNowRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{104}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RetryNowRequest) GetGroup() string {
@@ -9271,7 +9438,7 @@ type RetryNowResponse struct {
 
 func (x *RetryNowResponse) Reset() {
 	*x = RetryNowResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9283,7 +9450,7 @@ func (x *RetryNowResponse) String() string {
 func (*RetryNowResponse) ProtoMessage() {}
 
 func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[105]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9296,7 +9463,7 @@ func (x *RetryNowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryNowResponse.ProtoReflect.Descriptor instead.
 func (*RetryNowResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{105}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RetryNowResponse) GetBackoffs() uint64 {
@@ -9330,7 +9497,7 @@ type PromoteRepositoryRequest struct {
 
 func (x *PromoteRepositoryRequest) Reset() {
 	*x = PromoteRepositoryRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9342,7 +9509,7 @@ func (x *PromoteRepositoryRequest) String() string {
 func (*PromoteRepositoryRequest) ProtoMessage() {}
 
 func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[106]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9355,7 +9522,7 @@ func (x *PromoteRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{106}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *PromoteRepositoryRequest) GetGroup() string {
@@ -9382,7 +9549,7 @@ type PromoteRepositoryResponse struct {
 
 func (x *PromoteRepositoryResponse) Reset() {
 	*x = PromoteRepositoryResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9394,7 +9561,7 @@ func (x *PromoteRepositoryResponse) String() string {
 func (*PromoteRepositoryResponse) ProtoMessage() {}
 
 func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[107]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9407,7 +9574,7 @@ func (x *PromoteRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*PromoteRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{107}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *PromoteRepositoryResponse) GetPromoted() bool {
@@ -9430,7 +9597,7 @@ type SeekGroupRequest struct {
 
 func (x *SeekGroupRequest) Reset() {
 	*x = SeekGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9442,7 +9609,7 @@ func (x *SeekGroupRequest) String() string {
 func (*SeekGroupRequest) ProtoMessage() {}
 
 func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[108]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9455,7 +9622,7 @@ func (x *SeekGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupRequest.ProtoReflect.Descriptor instead.
 func (*SeekGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{108}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SeekGroupRequest) GetGroup() string {
@@ -9493,7 +9660,7 @@ type SeekGroupResponse struct {
 
 func (x *SeekGroupResponse) Reset() {
 	*x = SeekGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9505,7 +9672,7 @@ func (x *SeekGroupResponse) String() string {
 func (*SeekGroupResponse) ProtoMessage() {}
 
 func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[109]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9518,7 +9685,7 @@ func (x *SeekGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeekGroupResponse.ProtoReflect.Descriptor instead.
 func (*SeekGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{109}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SeekGroupResponse) GetTo() *timestamppb.Timestamp {
@@ -9560,7 +9727,7 @@ type ListRepositoriesRequest struct {
 
 func (x *ListRepositoriesRequest) Reset() {
 	*x = ListRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9572,7 +9739,7 @@ func (x *ListRepositoriesRequest) String() string {
 func (*ListRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[110]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9585,7 +9752,7 @@ func (x *ListRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{110}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListRepositoriesRequest) GetBy() string {
@@ -9636,7 +9803,7 @@ type ListRepositoriesResponse struct {
 
 func (x *ListRepositoriesResponse) Reset() {
 	*x = ListRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9648,7 +9815,7 @@ func (x *ListRepositoriesResponse) String() string {
 func (*ListRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[111]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9661,7 +9828,7 @@ func (x *ListRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{111}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListRepositoriesResponse) GetRepos() []*RepositorySummary {
@@ -9703,7 +9870,7 @@ type RepositorySummary struct {
 
 func (x *RepositorySummary) Reset() {
 	*x = RepositorySummary{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9715,7 +9882,7 @@ func (x *RepositorySummary) String() string {
 func (*RepositorySummary) ProtoMessage() {}
 
 func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[112]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9728,7 +9895,7 @@ func (x *RepositorySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositorySummary.ProtoReflect.Descriptor instead.
 func (*RepositorySummary) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{112}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RepositorySummary) GetRepoId() string {
@@ -9778,7 +9945,7 @@ type ListStuckRepositoriesRequest struct {
 
 func (x *ListStuckRepositoriesRequest) Reset() {
 	*x = ListStuckRepositoriesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9790,7 +9957,7 @@ func (x *ListStuckRepositoriesRequest) String() string {
 func (*ListStuckRepositoriesRequest) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[113]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9803,7 +9970,7 @@ func (x *ListStuckRepositoriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesRequest.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{113}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListStuckRepositoriesRequest) GetGroup() string {
@@ -9834,7 +10001,7 @@ type ListStuckRepositoriesResponse struct {
 
 func (x *ListStuckRepositoriesResponse) Reset() {
 	*x = ListStuckRepositoriesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9846,7 +10013,7 @@ func (x *ListStuckRepositoriesResponse) String() string {
 func (*ListStuckRepositoriesResponse) ProtoMessage() {}
 
 func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[114]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9859,7 +10026,7 @@ func (x *ListStuckRepositoriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStuckRepositoriesResponse.ProtoReflect.Descriptor instead.
 func (*ListStuckRepositoriesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{114}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ListStuckRepositoriesResponse) GetRepos() []*StuckRepository {
@@ -9905,7 +10072,7 @@ type StuckRepository struct {
 
 func (x *StuckRepository) Reset() {
 	*x = StuckRepository{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9917,7 +10084,7 @@ func (x *StuckRepository) String() string {
 func (*StuckRepository) ProtoMessage() {}
 
 func (x *StuckRepository) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[115]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9930,7 +10097,7 @@ func (x *StuckRepository) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckRepository.ProtoReflect.Descriptor instead.
 func (*StuckRepository) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{115}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *StuckRepository) GetRepoId() string {
@@ -9998,7 +10165,7 @@ type CancelPacketRequest struct {
 
 func (x *CancelPacketRequest) Reset() {
 	*x = CancelPacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10010,7 +10177,7 @@ func (x *CancelPacketRequest) String() string {
 func (*CancelPacketRequest) ProtoMessage() {}
 
 func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[116]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10023,7 +10190,7 @@ func (x *CancelPacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketRequest.ProtoReflect.Descriptor instead.
 func (*CancelPacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{116}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *CancelPacketRequest) GetRepoId() string {
@@ -10086,7 +10253,7 @@ type CancelPacketResponse struct {
 
 func (x *CancelPacketResponse) Reset() {
 	*x = CancelPacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10098,7 +10265,7 @@ func (x *CancelPacketResponse) String() string {
 func (*CancelPacketResponse) ProtoMessage() {}
 
 func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[117]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10111,7 +10278,7 @@ func (x *CancelPacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelPacketResponse.ProtoReflect.Descriptor instead.
 func (*CancelPacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{117}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *CancelPacketResponse) GetSequence() uint64 {
@@ -10174,7 +10341,7 @@ type ErasePacketRequest struct {
 
 func (x *ErasePacketRequest) Reset() {
 	*x = ErasePacketRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10186,7 +10353,7 @@ func (x *ErasePacketRequest) String() string {
 func (*ErasePacketRequest) ProtoMessage() {}
 
 func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[118]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10199,7 +10366,7 @@ func (x *ErasePacketRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketRequest.ProtoReflect.Descriptor instead.
 func (*ErasePacketRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{118}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ErasePacketRequest) GetRepoId() string {
@@ -10271,7 +10438,7 @@ type ErasePacketResponse struct {
 
 func (x *ErasePacketResponse) Reset() {
 	*x = ErasePacketResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10283,7 +10450,7 @@ func (x *ErasePacketResponse) String() string {
 func (*ErasePacketResponse) ProtoMessage() {}
 
 func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[119]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10296,7 +10463,7 @@ func (x *ErasePacketResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasePacketResponse.ProtoReflect.Descriptor instead.
 func (*ErasePacketResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{119}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ErasePacketResponse) GetSequence() uint64 {
@@ -10387,7 +10554,7 @@ type NamespaceSettings struct {
 
 func (x *NamespaceSettings) Reset() {
 	*x = NamespaceSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10399,7 +10566,7 @@ func (x *NamespaceSettings) String() string {
 func (*NamespaceSettings) ProtoMessage() {}
 
 func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[120]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10412,7 +10579,7 @@ func (x *NamespaceSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceSettings.ProtoReflect.Descriptor instead.
 func (*NamespaceSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{120}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *NamespaceSettings) GetRetention() *durationpb.Duration {
@@ -10484,7 +10651,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10496,7 +10663,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[121]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10509,7 +10676,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{121}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Namespace) GetName() string {
@@ -10543,7 +10710,7 @@ type CreateNamespaceRequest struct {
 
 func (x *CreateNamespaceRequest) Reset() {
 	*x = CreateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10555,7 +10722,7 @@ func (x *CreateNamespaceRequest) String() string {
 func (*CreateNamespaceRequest) ProtoMessage() {}
 
 func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[122]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10568,7 +10735,7 @@ func (x *CreateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{122}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *CreateNamespaceRequest) GetName() string {
@@ -10594,7 +10761,7 @@ type CreateNamespaceResponse struct {
 
 func (x *CreateNamespaceResponse) Reset() {
 	*x = CreateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10606,7 +10773,7 @@ func (x *CreateNamespaceResponse) String() string {
 func (*CreateNamespaceResponse) ProtoMessage() {}
 
 func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[123]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10619,7 +10786,7 @@ func (x *CreateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*CreateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{123}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *CreateNamespaceResponse) GetNamespace() *Namespace {
@@ -10639,7 +10806,7 @@ type UpdateNamespaceRequest struct {
 
 func (x *UpdateNamespaceRequest) Reset() {
 	*x = UpdateNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10651,7 +10818,7 @@ func (x *UpdateNamespaceRequest) String() string {
 func (*UpdateNamespaceRequest) ProtoMessage() {}
 
 func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[124]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10664,7 +10831,7 @@ func (x *UpdateNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{124}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *UpdateNamespaceRequest) GetName() string {
@@ -10690,7 +10857,7 @@ type UpdateNamespaceResponse struct {
 
 func (x *UpdateNamespaceResponse) Reset() {
 	*x = UpdateNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10702,7 +10869,7 @@ func (x *UpdateNamespaceResponse) String() string {
 func (*UpdateNamespaceResponse) ProtoMessage() {}
 
 func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[125]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10715,7 +10882,7 @@ func (x *UpdateNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{125}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *UpdateNamespaceResponse) GetNamespace() *Namespace {
@@ -10734,7 +10901,7 @@ type DeleteNamespaceRequest struct {
 
 func (x *DeleteNamespaceRequest) Reset() {
 	*x = DeleteNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10746,7 +10913,7 @@ func (x *DeleteNamespaceRequest) String() string {
 func (*DeleteNamespaceRequest) ProtoMessage() {}
 
 func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[126]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10759,7 +10926,7 @@ func (x *DeleteNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{126}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *DeleteNamespaceRequest) GetName() string {
@@ -10777,7 +10944,7 @@ type DeleteNamespaceResponse struct {
 
 func (x *DeleteNamespaceResponse) Reset() {
 	*x = DeleteNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10789,7 +10956,7 @@ func (x *DeleteNamespaceResponse) String() string {
 func (*DeleteNamespaceResponse) ProtoMessage() {}
 
 func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[127]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10802,7 +10969,7 @@ func (x *DeleteNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{127}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
 }
 
 type GetNamespaceRequest struct {
@@ -10814,7 +10981,7 @@ type GetNamespaceRequest struct {
 
 func (x *GetNamespaceRequest) Reset() {
 	*x = GetNamespaceRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10826,7 +10993,7 @@ func (x *GetNamespaceRequest) String() string {
 func (*GetNamespaceRequest) ProtoMessage() {}
 
 func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[128]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10839,7 +11006,7 @@ func (x *GetNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*GetNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{128}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *GetNamespaceRequest) GetName() string {
@@ -10868,7 +11035,7 @@ type GetNamespaceResponse struct {
 
 func (x *GetNamespaceResponse) Reset() {
 	*x = GetNamespaceResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10880,7 +11047,7 @@ func (x *GetNamespaceResponse) String() string {
 func (*GetNamespaceResponse) ProtoMessage() {}
 
 func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[129]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10893,7 +11060,7 @@ func (x *GetNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*GetNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{129}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *GetNamespaceResponse) GetNamespace() *Namespace {
@@ -10959,7 +11126,7 @@ type ListNamespacesRequest struct {
 
 func (x *ListNamespacesRequest) Reset() {
 	*x = ListNamespacesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10971,7 +11138,7 @@ func (x *ListNamespacesRequest) String() string {
 func (*ListNamespacesRequest) ProtoMessage() {}
 
 func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[130]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10984,7 +11151,7 @@ func (x *ListNamespacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamespacesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{130}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListNamespacesRequest) GetLimit() uint32 {
@@ -11019,7 +11186,7 @@ type ListNamespacesResponse struct {
 
 func (x *ListNamespacesResponse) Reset() {
 	*x = ListNamespacesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11031,7 +11198,7 @@ func (x *ListNamespacesResponse) String() string {
 func (*ListNamespacesResponse) ProtoMessage() {}
 
 func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[131]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11044,7 +11211,7 @@ func (x *ListNamespacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespacesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamespacesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{131}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListNamespacesResponse) GetNamespaces() []*Namespace {
@@ -11077,7 +11244,7 @@ type ScheduleDefinition struct {
 
 func (x *ScheduleDefinition) Reset() {
 	*x = ScheduleDefinition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11089,7 +11256,7 @@ func (x *ScheduleDefinition) String() string {
 func (*ScheduleDefinition) ProtoMessage() {}
 
 func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[132]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11102,7 +11269,7 @@ func (x *ScheduleDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleDefinition.ProtoReflect.Descriptor instead.
 func (*ScheduleDefinition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{132}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ScheduleDefinition) GetCron() string {
@@ -11141,7 +11308,7 @@ type Schedule struct {
 
 func (x *Schedule) Reset() {
 	*x = Schedule{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11153,7 +11320,7 @@ func (x *Schedule) String() string {
 func (*Schedule) ProtoMessage() {}
 
 func (x *Schedule) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[133]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11166,7 +11333,7 @@ func (x *Schedule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Schedule.ProtoReflect.Descriptor instead.
 func (*Schedule) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{133}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Schedule) GetName() string {
@@ -11214,7 +11381,7 @@ type CreateScheduleRequest struct {
 
 func (x *CreateScheduleRequest) Reset() {
 	*x = CreateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11226,7 +11393,7 @@ func (x *CreateScheduleRequest) String() string {
 func (*CreateScheduleRequest) ProtoMessage() {}
 
 func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[134]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11239,7 +11406,7 @@ func (x *CreateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*CreateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{134}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *CreateScheduleRequest) GetName() string {
@@ -11265,7 +11432,7 @@ type CreateScheduleResponse struct {
 
 func (x *CreateScheduleResponse) Reset() {
 	*x = CreateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11277,7 +11444,7 @@ func (x *CreateScheduleResponse) String() string {
 func (*CreateScheduleResponse) ProtoMessage() {}
 
 func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[135]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11290,7 +11457,7 @@ func (x *CreateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*CreateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{135}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *CreateScheduleResponse) GetSchedule() *Schedule {
@@ -11310,7 +11477,7 @@ type UpdateScheduleRequest struct {
 
 func (x *UpdateScheduleRequest) Reset() {
 	*x = UpdateScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11322,7 +11489,7 @@ func (x *UpdateScheduleRequest) String() string {
 func (*UpdateScheduleRequest) ProtoMessage() {}
 
 func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[136]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11335,7 +11502,7 @@ func (x *UpdateScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleRequest.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{136}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *UpdateScheduleRequest) GetName() string {
@@ -11361,7 +11528,7 @@ type UpdateScheduleResponse struct {
 
 func (x *UpdateScheduleResponse) Reset() {
 	*x = UpdateScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11373,7 +11540,7 @@ func (x *UpdateScheduleResponse) String() string {
 func (*UpdateScheduleResponse) ProtoMessage() {}
 
 func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[137]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11386,7 +11553,7 @@ func (x *UpdateScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateScheduleResponse.ProtoReflect.Descriptor instead.
 func (*UpdateScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{137}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *UpdateScheduleResponse) GetSchedule() *Schedule {
@@ -11405,7 +11572,7 @@ type DeleteScheduleRequest struct {
 
 func (x *DeleteScheduleRequest) Reset() {
 	*x = DeleteScheduleRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11417,7 +11584,7 @@ func (x *DeleteScheduleRequest) String() string {
 func (*DeleteScheduleRequest) ProtoMessage() {}
 
 func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[138]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11430,7 +11597,7 @@ func (x *DeleteScheduleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleRequest.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{138}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *DeleteScheduleRequest) GetName() string {
@@ -11448,7 +11615,7 @@ type DeleteScheduleResponse struct {
 
 func (x *DeleteScheduleResponse) Reset() {
 	*x = DeleteScheduleResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11460,7 +11627,7 @@ func (x *DeleteScheduleResponse) String() string {
 func (*DeleteScheduleResponse) ProtoMessage() {}
 
 func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[139]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11473,7 +11640,7 @@ func (x *DeleteScheduleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteScheduleResponse.ProtoReflect.Descriptor instead.
 func (*DeleteScheduleResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{139}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
 }
 
 type ListSchedulesRequest struct {
@@ -11490,7 +11657,7 @@ type ListSchedulesRequest struct {
 
 func (x *ListSchedulesRequest) Reset() {
 	*x = ListSchedulesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11502,7 +11669,7 @@ func (x *ListSchedulesRequest) String() string {
 func (*ListSchedulesRequest) ProtoMessage() {}
 
 func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[140]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11515,7 +11682,7 @@ func (x *ListSchedulesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesRequest.ProtoReflect.Descriptor instead.
 func (*ListSchedulesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{140}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListSchedulesRequest) GetCursor() string {
@@ -11550,7 +11717,7 @@ type ListSchedulesResponse struct {
 
 func (x *ListSchedulesResponse) Reset() {
 	*x = ListSchedulesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11562,7 +11729,7 @@ func (x *ListSchedulesResponse) String() string {
 func (*ListSchedulesResponse) ProtoMessage() {}
 
 func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[141]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11575,7 +11742,7 @@ func (x *ListSchedulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSchedulesResponse.ProtoReflect.Descriptor instead.
 func (*ListSchedulesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{141}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListSchedulesResponse) GetSchedules() []*Schedule {
@@ -11608,7 +11775,7 @@ type SharedLimitSettings struct {
 
 func (x *SharedLimitSettings) Reset() {
 	*x = SharedLimitSettings{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11620,7 +11787,7 @@ func (x *SharedLimitSettings) String() string {
 func (*SharedLimitSettings) ProtoMessage() {}
 
 func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[142]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11633,7 +11800,7 @@ func (x *SharedLimitSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimitSettings.ProtoReflect.Descriptor instead.
 func (*SharedLimitSettings) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{142}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SharedLimitSettings) GetRateLimit() string {
@@ -11671,7 +11838,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11683,7 +11850,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[143]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11696,7 +11863,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{143}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -11737,7 +11904,7 @@ type CreateSharedLimitRequest struct {
 
 func (x *CreateSharedLimitRequest) Reset() {
 	*x = CreateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11749,7 +11916,7 @@ func (x *CreateSharedLimitRequest) String() string {
 func (*CreateSharedLimitRequest) ProtoMessage() {}
 
 func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[144]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11762,7 +11929,7 @@ func (x *CreateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{144}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CreateSharedLimitRequest) GetName() string {
@@ -11788,7 +11955,7 @@ type CreateSharedLimitResponse struct {
 
 func (x *CreateSharedLimitResponse) Reset() {
 	*x = CreateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11800,7 +11967,7 @@ func (x *CreateSharedLimitResponse) String() string {
 func (*CreateSharedLimitResponse) ProtoMessage() {}
 
 func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[145]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11813,7 +11980,7 @@ func (x *CreateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*CreateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{145}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CreateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -11833,7 +12000,7 @@ type UpdateSharedLimitRequest struct {
 
 func (x *UpdateSharedLimitRequest) Reset() {
 	*x = UpdateSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11845,7 +12012,7 @@ func (x *UpdateSharedLimitRequest) String() string {
 func (*UpdateSharedLimitRequest) ProtoMessage() {}
 
 func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[146]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11858,7 +12025,7 @@ func (x *UpdateSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{146}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *UpdateSharedLimitRequest) GetName() string {
@@ -11884,7 +12051,7 @@ type UpdateSharedLimitResponse struct {
 
 func (x *UpdateSharedLimitResponse) Reset() {
 	*x = UpdateSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11896,7 +12063,7 @@ func (x *UpdateSharedLimitResponse) String() string {
 func (*UpdateSharedLimitResponse) ProtoMessage() {}
 
 func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[147]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11909,7 +12076,7 @@ func (x *UpdateSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*UpdateSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{147}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *UpdateSharedLimitResponse) GetLimit() *SharedLimit {
@@ -11928,7 +12095,7 @@ type DeleteSharedLimitRequest struct {
 
 func (x *DeleteSharedLimitRequest) Reset() {
 	*x = DeleteSharedLimitRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11940,7 +12107,7 @@ func (x *DeleteSharedLimitRequest) String() string {
 func (*DeleteSharedLimitRequest) ProtoMessage() {}
 
 func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[148]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11953,7 +12120,7 @@ func (x *DeleteSharedLimitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{148}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *DeleteSharedLimitRequest) GetName() string {
@@ -11971,7 +12138,7 @@ type DeleteSharedLimitResponse struct {
 
 func (x *DeleteSharedLimitResponse) Reset() {
 	*x = DeleteSharedLimitResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11983,7 +12150,7 @@ func (x *DeleteSharedLimitResponse) String() string {
 func (*DeleteSharedLimitResponse) ProtoMessage() {}
 
 func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[149]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11996,7 +12163,7 @@ func (x *DeleteSharedLimitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSharedLimitResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSharedLimitResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{149}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
 }
 
 type ListSharedLimitsRequest struct {
@@ -12009,7 +12176,7 @@ type ListSharedLimitsRequest struct {
 
 func (x *ListSharedLimitsRequest) Reset() {
 	*x = ListSharedLimitsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12021,7 +12188,7 @@ func (x *ListSharedLimitsRequest) String() string {
 func (*ListSharedLimitsRequest) ProtoMessage() {}
 
 func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[150]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12034,7 +12201,7 @@ func (x *ListSharedLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{150}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ListSharedLimitsRequest) GetName() string {
@@ -12053,7 +12220,7 @@ type ListSharedLimitsResponse struct {
 
 func (x *ListSharedLimitsResponse) Reset() {
 	*x = ListSharedLimitsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12065,7 +12232,7 @@ func (x *ListSharedLimitsResponse) String() string {
 func (*ListSharedLimitsResponse) ProtoMessage() {}
 
 func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[151]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12078,7 +12245,7 @@ func (x *ListSharedLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSharedLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListSharedLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{151}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ListSharedLimitsResponse) GetLimits() []*SharedLimit {
@@ -12107,7 +12274,7 @@ type CheckSettingsRequest struct {
 
 func (x *CheckSettingsRequest) Reset() {
 	*x = CheckSettingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12119,7 +12286,7 @@ func (x *CheckSettingsRequest) String() string {
 func (*CheckSettingsRequest) ProtoMessage() {}
 
 func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[152]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12132,7 +12299,7 @@ func (x *CheckSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsRequest.ProtoReflect.Descriptor instead.
 func (*CheckSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{152}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *CheckSettingsRequest) GetName() string {
@@ -12233,7 +12400,7 @@ type CheckSettingsResponse struct {
 
 func (x *CheckSettingsResponse) Reset() {
 	*x = CheckSettingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12245,7 +12412,7 @@ func (x *CheckSettingsResponse) String() string {
 func (*CheckSettingsResponse) ProtoMessage() {}
 
 func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[153]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12258,7 +12425,7 @@ func (x *CheckSettingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckSettingsResponse.ProtoReflect.Descriptor instead.
 func (*CheckSettingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{153}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *CheckSettingsResponse) GetGroup() *GroupSettings {
@@ -12297,7 +12464,7 @@ type UpgradeClusterRequest struct {
 
 func (x *UpgradeClusterRequest) Reset() {
 	*x = UpgradeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12309,7 +12476,7 @@ func (x *UpgradeClusterRequest) String() string {
 func (*UpgradeClusterRequest) ProtoMessage() {}
 
 func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[154]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12322,7 +12489,7 @@ func (x *UpgradeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{154}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
 }
 
 type UpgradeClusterResponse struct {
@@ -12334,7 +12501,7 @@ type UpgradeClusterResponse struct {
 
 func (x *UpgradeClusterResponse) Reset() {
 	*x = UpgradeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12513,7 @@ func (x *UpgradeClusterResponse) String() string {
 func (*UpgradeClusterResponse) ProtoMessage() {}
 
 func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[155]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12526,7 @@ func (x *UpgradeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeClusterResponse.ProtoReflect.Descriptor instead.
 func (*UpgradeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{155}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *UpgradeClusterResponse) GetFeatureLevel() uint32 {
@@ -12379,7 +12546,7 @@ type ListFindingsRequest struct {
 
 func (x *ListFindingsRequest) Reset() {
 	*x = ListFindingsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12391,7 +12558,7 @@ func (x *ListFindingsRequest) String() string {
 func (*ListFindingsRequest) ProtoMessage() {}
 
 func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[156]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12404,7 +12571,7 @@ func (x *ListFindingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsRequest.ProtoReflect.Descriptor instead.
 func (*ListFindingsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{156}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ListFindingsRequest) GetLimit() uint32 {
@@ -12429,7 +12596,7 @@ type ListFindingsResponse struct {
 
 func (x *ListFindingsResponse) Reset() {
 	*x = ListFindingsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12441,7 +12608,7 @@ func (x *ListFindingsResponse) String() string {
 func (*ListFindingsResponse) ProtoMessage() {}
 
 func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[157]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12454,7 +12621,7 @@ func (x *ListFindingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFindingsResponse.ProtoReflect.Descriptor instead.
 func (*ListFindingsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{157}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ListFindingsResponse) GetFindings() []*Finding {
@@ -12514,7 +12681,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12526,7 +12693,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[158]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12539,7 +12706,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{158}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Finding) GetKind() string {
@@ -12629,7 +12796,7 @@ type GetFiguresRequest struct {
 
 func (x *GetFiguresRequest) Reset() {
 	*x = GetFiguresRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12641,7 +12808,7 @@ func (x *GetFiguresRequest) String() string {
 func (*GetFiguresRequest) ProtoMessage() {}
 
 func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[159]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12654,7 +12821,7 @@ func (x *GetFiguresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresRequest.ProtoReflect.Descriptor instead.
 func (*GetFiguresRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{159}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *GetFiguresRequest) GetSince() *timestamppb.Timestamp {
@@ -12684,7 +12851,7 @@ type GetFiguresResponse struct {
 
 func (x *GetFiguresResponse) Reset() {
 	*x = GetFiguresResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12696,7 +12863,7 @@ func (x *GetFiguresResponse) String() string {
 func (*GetFiguresResponse) ProtoMessage() {}
 
 func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[160]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12709,7 +12876,7 @@ func (x *GetFiguresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFiguresResponse.ProtoReflect.Descriptor instead.
 func (*GetFiguresResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{160}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *GetFiguresResponse) GetPoints() []*FigurePoint {
@@ -12784,7 +12951,7 @@ type FigurePoint struct {
 
 func (x *FigurePoint) Reset() {
 	*x = FigurePoint{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12796,7 +12963,7 @@ func (x *FigurePoint) String() string {
 func (*FigurePoint) ProtoMessage() {}
 
 func (x *FigurePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[161]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12809,7 +12976,7 @@ func (x *FigurePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FigurePoint.ProtoReflect.Descriptor instead.
 func (*FigurePoint) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{161}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *FigurePoint) GetAt() *timestamppb.Timestamp {
@@ -12908,7 +13075,7 @@ type Percentiles struct {
 
 func (x *Percentiles) Reset() {
 	*x = Percentiles{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12920,7 +13087,7 @@ func (x *Percentiles) String() string {
 func (*Percentiles) ProtoMessage() {}
 
 func (x *Percentiles) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[162]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12933,7 +13100,7 @@ func (x *Percentiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Percentiles.ProtoReflect.Descriptor instead.
 func (*Percentiles) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{162}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *Percentiles) GetP50() float64 {
@@ -12958,7 +13125,7 @@ type DescribeClusterRequest struct {
 
 func (x *DescribeClusterRequest) Reset() {
 	*x = DescribeClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12970,7 +13137,7 @@ func (x *DescribeClusterRequest) String() string {
 func (*DescribeClusterRequest) ProtoMessage() {}
 
 func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[163]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12983,7 +13150,7 @@ func (x *DescribeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterRequest.ProtoReflect.Descriptor instead.
 func (*DescribeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{163}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
 }
 
 type DescribeClusterResponse struct {
@@ -13025,7 +13192,7 @@ type DescribeClusterResponse struct {
 
 func (x *DescribeClusterResponse) Reset() {
 	*x = DescribeClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13037,7 +13204,7 @@ func (x *DescribeClusterResponse) String() string {
 func (*DescribeClusterResponse) ProtoMessage() {}
 
 func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[164]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13050,7 +13217,7 @@ func (x *DescribeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeClusterResponse.ProtoReflect.Descriptor instead.
 func (*DescribeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{164}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *DescribeClusterResponse) GetClusterId() string {
@@ -13189,7 +13356,7 @@ type Zone struct {
 
 func (x *Zone) Reset() {
 	*x = Zone{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13201,7 +13368,7 @@ func (x *Zone) String() string {
 func (*Zone) ProtoMessage() {}
 
 func (x *Zone) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[165]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13214,7 +13381,7 @@ func (x *Zone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Zone.ProtoReflect.Descriptor instead.
 func (*Zone) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{165}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Zone) GetName() string {
@@ -13284,7 +13451,7 @@ type RoundTrip struct {
 
 func (x *RoundTrip) Reset() {
 	*x = RoundTrip{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13296,7 +13463,7 @@ func (x *RoundTrip) String() string {
 func (*RoundTrip) ProtoMessage() {}
 
 func (x *RoundTrip) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[166]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13309,7 +13476,7 @@ func (x *RoundTrip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoundTrip.ProtoReflect.Descriptor instead.
 func (*RoundTrip) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{166}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *RoundTrip) GetZone() string {
@@ -13338,7 +13505,7 @@ type ZoneSurvival struct {
 
 func (x *ZoneSurvival) Reset() {
 	*x = ZoneSurvival{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13350,7 +13517,7 @@ func (x *ZoneSurvival) String() string {
 func (*ZoneSurvival) ProtoMessage() {}
 
 func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[167]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13363,7 +13530,7 @@ func (x *ZoneSurvival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ZoneSurvival.ProtoReflect.Descriptor instead.
 func (*ZoneSurvival) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{167}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ZoneSurvival) GetSurvives() bool {
@@ -13391,7 +13558,7 @@ type PreferZonesRequest struct {
 
 func (x *PreferZonesRequest) Reset() {
 	*x = PreferZonesRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13403,7 +13570,7 @@ func (x *PreferZonesRequest) String() string {
 func (*PreferZonesRequest) ProtoMessage() {}
 
 func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[168]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13416,7 +13583,7 @@ func (x *PreferZonesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesRequest.ProtoReflect.Descriptor instead.
 func (*PreferZonesRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{168}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *PreferZonesRequest) GetZones() []string {
@@ -13436,7 +13603,7 @@ type PreferZonesResponse struct {
 
 func (x *PreferZonesResponse) Reset() {
 	*x = PreferZonesResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13448,7 +13615,7 @@ func (x *PreferZonesResponse) String() string {
 func (*PreferZonesResponse) ProtoMessage() {}
 
 func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[169]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13461,7 +13628,7 @@ func (x *PreferZonesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferZonesResponse.ProtoReflect.Descriptor instead.
 func (*PreferZonesResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{169}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *PreferZonesResponse) GetWarning() string {
@@ -13482,7 +13649,7 @@ type DrainZoneRequest struct {
 
 func (x *DrainZoneRequest) Reset() {
 	*x = DrainZoneRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13494,7 +13661,7 @@ func (x *DrainZoneRequest) String() string {
 func (*DrainZoneRequest) ProtoMessage() {}
 
 func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[170]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13507,7 +13674,7 @@ func (x *DrainZoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneRequest.ProtoReflect.Descriptor instead.
 func (*DrainZoneRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{170}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *DrainZoneRequest) GetZone() string {
@@ -13532,7 +13699,7 @@ type DrainZoneResponse struct {
 
 func (x *DrainZoneResponse) Reset() {
 	*x = DrainZoneResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13544,7 +13711,7 @@ func (x *DrainZoneResponse) String() string {
 func (*DrainZoneResponse) ProtoMessage() {}
 
 func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[171]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13557,7 +13724,7 @@ func (x *DrainZoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainZoneResponse.ProtoReflect.Descriptor instead.
 func (*DrainZoneResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{171}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
 }
 
 // Doubling describes the growth of the number of partitions.
@@ -13583,7 +13750,7 @@ type Doubling struct {
 
 func (x *Doubling) Reset() {
 	*x = Doubling{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13595,7 +13762,7 @@ func (x *Doubling) String() string {
 func (*Doubling) ProtoMessage() {}
 
 func (x *Doubling) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[172]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13608,7 +13775,7 @@ func (x *Doubling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Doubling.ProtoReflect.Descriptor instead.
 func (*Doubling) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{172}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Doubling) GetState() string {
@@ -13678,7 +13845,7 @@ type SplitProgress struct {
 
 func (x *SplitProgress) Reset() {
 	*x = SplitProgress{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13690,7 +13857,7 @@ func (x *SplitProgress) String() string {
 func (*SplitProgress) ProtoMessage() {}
 
 func (x *SplitProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[173]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13703,7 +13870,7 @@ func (x *SplitProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitProgress.ProtoReflect.Descriptor instead.
 func (*SplitProgress) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{173}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SplitProgress) GetNode() string {
@@ -13754,7 +13921,7 @@ type DoublePartitionsRequest struct {
 
 func (x *DoublePartitionsRequest) Reset() {
 	*x = DoublePartitionsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13766,7 +13933,7 @@ func (x *DoublePartitionsRequest) String() string {
 func (*DoublePartitionsRequest) ProtoMessage() {}
 
 func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[174]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13779,7 +13946,7 @@ func (x *DoublePartitionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsRequest.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{174}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *DoublePartitionsRequest) GetDryRun() bool {
@@ -13814,7 +13981,7 @@ type DoublePartitionsResponse struct {
 
 func (x *DoublePartitionsResponse) Reset() {
 	*x = DoublePartitionsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13826,7 +13993,7 @@ func (x *DoublePartitionsResponse) String() string {
 func (*DoublePartitionsResponse) ProtoMessage() {}
 
 func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[175]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13839,7 +14006,7 @@ func (x *DoublePartitionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoublePartitionsResponse.ProtoReflect.Descriptor instead.
 func (*DoublePartitionsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{175}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *DoublePartitionsResponse) GetPartitions() uint32 {
@@ -13892,7 +14059,7 @@ type SplitSpace struct {
 
 func (x *SplitSpace) Reset() {
 	*x = SplitSpace{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13904,7 +14071,7 @@ func (x *SplitSpace) String() string {
 func (*SplitSpace) ProtoMessage() {}
 
 func (x *SplitSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[176]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13917,7 +14084,7 @@ func (x *SplitSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitSpace.ProtoReflect.Descriptor instead.
 func (*SplitSpace) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{176}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *SplitSpace) GetNode() string {
@@ -13949,7 +14116,7 @@ type StopDoublingRequest struct {
 
 func (x *StopDoublingRequest) Reset() {
 	*x = StopDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13961,7 +14128,7 @@ func (x *StopDoublingRequest) String() string {
 func (*StopDoublingRequest) ProtoMessage() {}
 
 func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[177]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13974,7 +14141,7 @@ func (x *StopDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingRequest.ProtoReflect.Descriptor instead.
 func (*StopDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{177}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
 }
 
 type StopDoublingResponse struct {
@@ -13991,7 +14158,7 @@ type StopDoublingResponse struct {
 
 func (x *StopDoublingResponse) Reset() {
 	*x = StopDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14003,7 +14170,7 @@ func (x *StopDoublingResponse) String() string {
 func (*StopDoublingResponse) ProtoMessage() {}
 
 func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[178]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14016,7 +14183,7 @@ func (x *StopDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopDoublingResponse.ProtoReflect.Descriptor instead.
 func (*StopDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{178}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *StopDoublingResponse) GetStopped() bool {
@@ -14051,7 +14218,7 @@ type SetAutoDoublingRequest struct {
 
 func (x *SetAutoDoublingRequest) Reset() {
 	*x = SetAutoDoublingRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14063,7 +14230,7 @@ func (x *SetAutoDoublingRequest) String() string {
 func (*SetAutoDoublingRequest) ProtoMessage() {}
 
 func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[179]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14076,7 +14243,7 @@ func (x *SetAutoDoublingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingRequest.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{179}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *SetAutoDoublingRequest) GetMax() uint32 {
@@ -14096,7 +14263,7 @@ type SetAutoDoublingResponse struct {
 
 func (x *SetAutoDoublingResponse) Reset() {
 	*x = SetAutoDoublingResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14108,7 +14275,7 @@ func (x *SetAutoDoublingResponse) String() string {
 func (*SetAutoDoublingResponse) ProtoMessage() {}
 
 func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[180]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14121,7 +14288,7 @@ func (x *SetAutoDoublingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAutoDoublingResponse.ProtoReflect.Descriptor instead.
 func (*SetAutoDoublingResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{180}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *SetAutoDoublingResponse) GetWarning() string {
@@ -14144,7 +14311,7 @@ type UpdateSafety struct {
 
 func (x *UpdateSafety) Reset() {
 	*x = UpdateSafety{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14156,7 +14323,7 @@ func (x *UpdateSafety) String() string {
 func (*UpdateSafety) ProtoMessage() {}
 
 func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[181]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14169,7 +14336,7 @@ func (x *UpdateSafety) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateSafety.ProtoReflect.Descriptor instead.
 func (*UpdateSafety) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{181}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *UpdateSafety) GetSafe() bool {
@@ -14204,7 +14371,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14216,7 +14383,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[182]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14229,7 +14396,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{182}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -14278,7 +14445,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14290,7 +14457,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[183]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14303,7 +14470,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{183}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *Operation) GetAt() *timestamppb.Timestamp {
@@ -14332,7 +14499,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14344,7 +14511,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[184]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14357,7 +14524,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{184}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *DrainNodeRequest) GetNode() string {
@@ -14384,7 +14551,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14396,7 +14563,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[185]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14409,7 +14576,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{185}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *DrainNodeResponse) GetWarning() string {
@@ -14429,7 +14596,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14441,7 +14608,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[186]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14454,7 +14621,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{186}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *RemoveNodeRequest) GetNode() string {
@@ -14474,7 +14641,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14486,7 +14653,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[187]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14499,7 +14666,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{187}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *RemoveNodeResponse) GetWarning() string {
@@ -14539,7 +14706,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14551,7 +14718,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[188]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14564,7 +14731,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{188}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *Node) GetId() string {
@@ -14672,7 +14839,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14684,7 +14851,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[189]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14697,7 +14864,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{189}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -14733,7 +14900,7 @@ type Addresses struct {
 
 func (x *Addresses) Reset() {
 	*x = Addresses{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14745,7 +14912,7 @@ func (x *Addresses) String() string {
 func (*Addresses) ProtoMessage() {}
 
 func (x *Addresses) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[190]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14758,7 +14925,7 @@ func (x *Addresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Addresses.ProtoReflect.Descriptor instead.
 func (*Addresses) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{190}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *Addresses) GetGrpc() string {
@@ -14810,7 +14977,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14822,7 +14989,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[191]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14835,7 +15002,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{191}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *Partition) GetId() uint32 {
@@ -14904,7 +15071,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14916,7 +15083,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[192]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14929,7 +15096,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{192}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *VerifyClusterRequest) GetLimitMs() uint32 {
@@ -14949,7 +15116,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14961,7 +15128,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[193]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14974,7 +15141,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{193}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *VerifyClusterResponse) GetGroups() []*VerifiedGroup {
@@ -15001,7 +15168,7 @@ type VerifiedGroup struct {
 
 func (x *VerifiedGroup) Reset() {
 	*x = VerifiedGroup{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15013,7 +15180,7 @@ func (x *VerifiedGroup) String() string {
 func (*VerifiedGroup) ProtoMessage() {}
 
 func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[194]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15026,7 +15193,7 @@ func (x *VerifiedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedGroup.ProtoReflect.Descriptor instead.
 func (*VerifiedGroup) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{194}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *VerifiedGroup) GetMeta() bool {
@@ -15086,7 +15253,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15098,7 +15265,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[195]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15111,7 +15278,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{195}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *VerifiedReplica) GetNode() string {
@@ -15194,7 +15361,7 @@ type ExportGroupRequest struct {
 
 func (x *ExportGroupRequest) Reset() {
 	*x = ExportGroupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15206,7 +15373,7 @@ func (x *ExportGroupRequest) String() string {
 func (*ExportGroupRequest) ProtoMessage() {}
 
 func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[196]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15219,7 +15386,7 @@ func (x *ExportGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExportGroupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{196}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ExportGroupRequest) GetGroup() uint32 {
@@ -15240,7 +15407,7 @@ type ExportGroupResponse struct {
 
 func (x *ExportGroupResponse) Reset() {
 	*x = ExportGroupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15252,7 +15419,7 @@ func (x *ExportGroupResponse) String() string {
 func (*ExportGroupResponse) ProtoMessage() {}
 
 func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[197]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15265,7 +15432,7 @@ func (x *ExportGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExportGroupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{197}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ExportGroupResponse) GetHead() *GroupHead {
@@ -15292,7 +15459,7 @@ type RecordBackupRequest struct {
 
 func (x *RecordBackupRequest) Reset() {
 	*x = RecordBackupRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15304,7 +15471,7 @@ func (x *RecordBackupRequest) String() string {
 func (*RecordBackupRequest) ProtoMessage() {}
 
 func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[198]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15317,7 +15484,7 @@ func (x *RecordBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupRequest.ProtoReflect.Descriptor instead.
 func (*RecordBackupRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{198}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *RecordBackupRequest) GetStartedAt() *timestamppb.Timestamp {
@@ -15335,7 +15502,7 @@ type RecordBackupResponse struct {
 
 func (x *RecordBackupResponse) Reset() {
 	*x = RecordBackupResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15347,7 +15514,7 @@ func (x *RecordBackupResponse) String() string {
 func (*RecordBackupResponse) ProtoMessage() {}
 
 func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[199]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15360,7 +15527,7 @@ func (x *RecordBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackupResponse.ProtoReflect.Descriptor instead.
 func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{199}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
 }
 
 // GroupHead describes an exported raft group.
@@ -15386,7 +15553,7 @@ type GroupHead struct {
 
 func (x *GroupHead) Reset() {
 	*x = GroupHead{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15398,7 +15565,7 @@ func (x *GroupHead) String() string {
 func (*GroupHead) ProtoMessage() {}
 
 func (x *GroupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[200]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15411,7 +15578,7 @@ func (x *GroupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHead.ProtoReflect.Descriptor instead.
 func (*GroupHead) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{200}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *GroupHead) GetClusterId() []byte {
@@ -15498,7 +15665,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15510,7 +15677,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[201]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15523,7 +15690,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{201}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ListWorkersRequest) GetGroup() string {
@@ -15562,7 +15729,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15574,7 +15741,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[202]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15587,7 +15754,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{202}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -15648,7 +15815,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15660,7 +15827,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[203]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15673,7 +15840,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{203}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *Worker) GetGroup() string {
@@ -15802,7 +15969,7 @@ type ListSlowPacketsRequest struct {
 
 func (x *ListSlowPacketsRequest) Reset() {
 	*x = ListSlowPacketsRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15814,7 +15981,7 @@ func (x *ListSlowPacketsRequest) String() string {
 func (*ListSlowPacketsRequest) ProtoMessage() {}
 
 func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[204]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15827,7 +15994,7 @@ func (x *ListSlowPacketsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsRequest.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{204}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ListSlowPacketsRequest) GetGroup() string {
@@ -15863,7 +16030,7 @@ type ListSlowPacketsResponse struct {
 
 func (x *ListSlowPacketsResponse) Reset() {
 	*x = ListSlowPacketsResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15875,7 +16042,7 @@ func (x *ListSlowPacketsResponse) String() string {
 func (*ListSlowPacketsResponse) ProtoMessage() {}
 
 func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[205]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15888,7 +16055,7 @@ func (x *ListSlowPacketsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSlowPacketsResponse.ProtoReflect.Descriptor instead.
 func (*ListSlowPacketsResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{205}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *ListSlowPacketsResponse) GetPackets() []*SlowPacket {
@@ -15935,7 +16102,7 @@ type SlowPacket struct {
 
 func (x *SlowPacket) Reset() {
 	*x = SlowPacket{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15947,7 +16114,7 @@ func (x *SlowPacket) String() string {
 func (*SlowPacket) ProtoMessage() {}
 
 func (x *SlowPacket) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[206]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15960,7 +16127,7 @@ func (x *SlowPacket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowPacket.ProtoReflect.Descriptor instead.
 func (*SlowPacket) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{206}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *SlowPacket) GetNamespace() string {
@@ -16076,7 +16243,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16088,7 +16255,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[207]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16101,7 +16268,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{207}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *Limits) GetTier() string {
@@ -16170,7 +16337,7 @@ type RateLimit struct {
 
 func (x *RateLimit) Reset() {
 	*x = RateLimit{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16182,7 +16349,7 @@ func (x *RateLimit) String() string {
 func (*RateLimit) ProtoMessage() {}
 
 func (x *RateLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[208]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16195,7 +16362,7 @@ func (x *RateLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLimit.ProtoReflect.Descriptor instead.
 func (*RateLimit) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{208}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RateLimit) GetResource() string {
@@ -16237,14 +16404,16 @@ type Grant struct {
 	Groups []string `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's
 	// webhooks. Such a key publishes to one repository.
-	Webhook       string `protobuf:"bytes,4,opt,name=webhook,proto3" json:"webhook,omitempty"`
+	Webhook string `protobuf:"bytes,4,opt,name=webhook,proto3" json:"webhook,omitempty"`
+	// If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it.
+	Sqs           bool `protobuf:"varint,5,opt,name=sqs,proto3" json:"sqs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16256,7 +16425,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[209]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16269,7 +16438,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{209}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *Grant) GetAllow() []string {
@@ -16300,6 +16469,13 @@ func (x *Grant) GetWebhook() string {
 	return ""
 }
 
+func (x *Grant) GetSqs() bool {
+	if x != nil {
+		return x.Sqs
+	}
+	return false
+}
+
 // Key describes a key. It never contains the secret.
 type Key struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -16324,7 +16500,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16336,7 +16512,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[210]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16349,7 +16525,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{210}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Key) GetName() string {
@@ -16447,7 +16623,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16459,7 +16635,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[211]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16472,7 +16648,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{211}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *CreateKeyRequest) GetName() string {
@@ -16523,14 +16699,16 @@ type CreateKeyResponse struct {
 	// Secret is empty if the request had one.
 	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// Unconfirmed names the nodes that have not confirmed the change.
-	Unconfirmed   []string `protobuf:"bytes,3,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	Unconfirmed []string `protobuf:"bytes,3,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	// AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once.
+	AccessKeyId   string `protobuf:"bytes,4,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16542,7 +16720,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[212]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16555,7 +16733,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{212}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -16579,6 +16757,13 @@ func (x *CreateKeyResponse) GetUnconfirmed() []string {
 	return nil
 }
 
+func (x *CreateKeyResponse) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
+}
+
 type UpdateKeyRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -16592,7 +16777,7 @@ type UpdateKeyRequest struct {
 
 func (x *UpdateKeyRequest) Reset() {
 	*x = UpdateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16604,7 +16789,7 @@ func (x *UpdateKeyRequest) String() string {
 func (*UpdateKeyRequest) ProtoMessage() {}
 
 func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[213]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16617,7 +16802,7 @@ func (x *UpdateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{213}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *UpdateKeyRequest) GetName() string {
@@ -16658,7 +16843,7 @@ type UpdateKeyResponse struct {
 
 func (x *UpdateKeyResponse) Reset() {
 	*x = UpdateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16670,7 +16855,7 @@ func (x *UpdateKeyResponse) String() string {
 func (*UpdateKeyResponse) ProtoMessage() {}
 
 func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[214]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16683,7 +16868,7 @@ func (x *UpdateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{214}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *UpdateKeyResponse) GetKey() *Key {
@@ -16715,7 +16900,7 @@ type RotateKeyRequest struct {
 
 func (x *RotateKeyRequest) Reset() {
 	*x = RotateKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16727,7 +16912,7 @@ func (x *RotateKeyRequest) String() string {
 func (*RotateKeyRequest) ProtoMessage() {}
 
 func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[215]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16740,7 +16925,7 @@ func (x *RotateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{215}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RotateKeyRequest) GetName() string {
@@ -16779,17 +16964,19 @@ func (x *RotateKeyRequest) GetWebhookSecret() string {
 }
 
 type RotateKeyResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Secret        string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
-	Unconfirmed   []string               `protobuf:"bytes,3,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Key         *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Secret      string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	Unconfirmed []string               `protobuf:"bytes,3,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	// AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once.
+	AccessKeyId   string `protobuf:"bytes,4,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RotateKeyResponse) Reset() {
 	*x = RotateKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16801,7 +16988,7 @@ func (x *RotateKeyResponse) String() string {
 func (*RotateKeyResponse) ProtoMessage() {}
 
 func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[216]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16814,7 +17001,7 @@ func (x *RotateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{216}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *RotateKeyResponse) GetKey() *Key {
@@ -16838,6 +17025,13 @@ func (x *RotateKeyResponse) GetUnconfirmed() []string {
 	return nil
 }
 
+func (x *RotateKeyResponse) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
+}
+
 type RevokeKeyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -16848,7 +17042,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16860,7 +17054,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[217]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16873,7 +17067,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{217}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *RevokeKeyRequest) GetName() string {
@@ -16901,7 +17095,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16913,7 +17107,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[218]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16926,7 +17120,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{218}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -16958,7 +17152,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16970,7 +17164,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[219]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16983,7 +17177,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{219}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *ListKeysRequest) GetCluster() bool {
@@ -17025,7 +17219,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17037,7 +17231,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[220]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17050,7 +17244,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{220}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -17103,7 +17297,7 @@ type ConsoleSession struct {
 
 func (x *ConsoleSession) Reset() {
 	*x = ConsoleSession{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17115,7 +17309,7 @@ func (x *ConsoleSession) String() string {
 func (*ConsoleSession) ProtoMessage() {}
 
 func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[221]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17128,7 +17322,7 @@ func (x *ConsoleSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleSession.ProtoReflect.Descriptor instead.
 func (*ConsoleSession) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{221}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *ConsoleSession) GetKey() string {
@@ -17232,7 +17426,7 @@ type RequireKeysRequest struct {
 
 func (x *RequireKeysRequest) Reset() {
 	*x = RequireKeysRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17244,7 +17438,7 @@ func (x *RequireKeysRequest) String() string {
 func (*RequireKeysRequest) ProtoMessage() {}
 
 func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[222]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17257,7 +17451,7 @@ func (x *RequireKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysRequest.ProtoReflect.Descriptor instead.
 func (*RequireKeysRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{222}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *RequireKeysRequest) GetOff() bool {
@@ -17277,7 +17471,7 @@ type RequireKeysResponse struct {
 
 func (x *RequireKeysResponse) Reset() {
 	*x = RequireKeysResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17289,7 +17483,7 @@ func (x *RequireKeysResponse) String() string {
 func (*RequireKeysResponse) ProtoMessage() {}
 
 func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[223]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17302,7 +17496,7 @@ func (x *RequireKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireKeysResponse.ProtoReflect.Descriptor instead.
 func (*RequireKeysResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{223}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *RequireKeysResponse) GetRequired() bool {
@@ -17339,7 +17533,7 @@ type ListAuditRequest struct {
 
 func (x *ListAuditRequest) Reset() {
 	*x = ListAuditRequest{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17351,7 +17545,7 @@ func (x *ListAuditRequest) String() string {
 func (*ListAuditRequest) ProtoMessage() {}
 
 func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[224]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17364,7 +17558,7 @@ func (x *ListAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditRequest.ProtoReflect.Descriptor instead.
 func (*ListAuditRequest) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{224}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *ListAuditRequest) GetSince() *timestamppb.Timestamp {
@@ -17427,7 +17621,7 @@ type ListAuditResponse struct {
 
 func (x *ListAuditResponse) Reset() {
 	*x = ListAuditResponse{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17439,7 +17633,7 @@ func (x *ListAuditResponse) String() string {
 func (*ListAuditResponse) ProtoMessage() {}
 
 func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[225]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17452,7 +17646,7 @@ func (x *ListAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuditResponse.ProtoReflect.Descriptor instead.
 func (*ListAuditResponse) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{225}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *ListAuditResponse) GetRecords() []*AuditRecord {
@@ -17498,7 +17692,7 @@ type AuditRecord struct {
 
 func (x *AuditRecord) Reset() {
 	*x = AuditRecord{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17510,7 +17704,7 @@ func (x *AuditRecord) String() string {
 func (*AuditRecord) ProtoMessage() {}
 
 func (x *AuditRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[226]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17523,7 +17717,7 @@ func (x *AuditRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditRecord.ProtoReflect.Descriptor instead.
 func (*AuditRecord) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{226}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *AuditRecord) GetAt() *timestamppb.Timestamp {
@@ -17622,7 +17816,7 @@ type CallSpec struct {
 
 func (x *CallSpec) Reset() {
 	*x = CallSpec{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17634,7 +17828,7 @@ func (x *CallSpec) String() string {
 func (*CallSpec) ProtoMessage() {}
 
 func (x *CallSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[227]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17647,7 +17841,7 @@ func (x *CallSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallSpec.ProtoReflect.Descriptor instead.
 func (*CallSpec) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{227}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *CallSpec) GetName() string {
@@ -17725,7 +17919,7 @@ type HttpRoute struct {
 
 func (x *HttpRoute) Reset() {
 	*x = HttpRoute{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17737,7 +17931,7 @@ func (x *HttpRoute) String() string {
 func (*HttpRoute) ProtoMessage() {}
 
 func (x *HttpRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[228]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17750,7 +17944,7 @@ func (x *HttpRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute.ProtoReflect.Descriptor instead.
 func (*HttpRoute) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *HttpRoute) GetHttp() string {
@@ -17882,7 +18076,7 @@ type JsonField struct {
 
 func (x *JsonField) Reset() {
 	*x = JsonField{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17894,7 +18088,7 @@ func (x *JsonField) String() string {
 func (*JsonField) ProtoMessage() {}
 
 func (x *JsonField) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[229]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17907,7 +18101,7 @@ func (x *JsonField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonField.ProtoReflect.Descriptor instead.
 func (*JsonField) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{229}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *JsonField) GetShown() JsonField_Shown {
@@ -18029,7 +18223,7 @@ type JsonKey struct {
 
 func (x *JsonKey) Reset() {
 	*x = JsonKey{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18041,7 +18235,7 @@ func (x *JsonKey) String() string {
 func (*JsonKey) ProtoMessage() {}
 
 func (x *JsonKey) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[230]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18054,7 +18248,7 @@ func (x *JsonKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JsonKey.ProtoReflect.Descriptor instead.
 func (*JsonKey) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *JsonKey) GetName() string {
@@ -18142,7 +18336,7 @@ type Setting struct {
 
 func (x *Setting) Reset() {
 	*x = Setting{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18154,7 +18348,7 @@ func (x *Setting) String() string {
 func (*Setting) ProtoMessage() {}
 
 func (x *Setting) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[231]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18167,7 +18361,7 @@ func (x *Setting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setting.ProtoReflect.Descriptor instead.
 func (*Setting) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{231}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *Setting) GetHelp() string {
@@ -18272,7 +18466,7 @@ type HttpRoute_Header struct {
 
 func (x *HttpRoute_Header) Reset() {
 	*x = HttpRoute_Header{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18284,7 +18478,7 @@ func (x *HttpRoute_Header) String() string {
 func (*HttpRoute_Header) ProtoMessage() {}
 
 func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[241]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[244]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18297,7 +18491,7 @@ func (x *HttpRoute_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Header.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Header) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 0}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230, 0}
 }
 
 func (x *HttpRoute_Header) GetName() string {
@@ -18327,7 +18521,7 @@ type HttpRoute_Event struct {
 
 func (x *HttpRoute_Event) Reset() {
 	*x = HttpRoute_Event{}
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18339,7 +18533,7 @@ func (x *HttpRoute_Event) String() string {
 func (*HttpRoute_Event) ProtoMessage() {}
 
 func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
-	mi := &file_waystation_v1_waystation_proto_msgTypes[242]
+	mi := &file_waystation_v1_waystation_proto_msgTypes[245]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18352,7 +18546,7 @@ func (x *HttpRoute_Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HttpRoute_Event.ProtoReflect.Descriptor instead.
 func (*HttpRoute_Event) Descriptor() ([]byte, []int) {
-	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{228, 1}
+	return file_waystation_v1_waystation_proto_rawDescGZIP(), []int{230, 1}
 }
 
 func (x *HttpRoute_Event) GetName() string {
@@ -18473,7 +18667,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bPosition\x12\x1a\n" +
 	"\bproducer\x18\x01 \x01(\tR\bproducer\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\x82\t\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xed\t\n" +
 	"\n" +
 	"CodePacket\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x18\n" +
@@ -18500,7 +18694,10 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\rid_by_content\x18\x12 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\vidByContent\x12\x1c\n" +
 	"\x05depth\x18\x13 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\x05depth\x12\x1e\n" +
 	"\x06origin\x18\x14 \x01(\fB\x06\xe2\xf3\x18\x02\b\x05R\x06origin\x12\x1a\n" +
-	"\x04root\x18\x15 \x01(\fB\x06\xe2\xf3\x18\x02\b\x05R\x04root\x1a;\n" +
+	"\x04root\x18\x15 \x01(\fB\x06\xe2\xf3\x18\x02\b\x05R\x04root\x12@\n" +
+	"\tid_window\x18\x16 \x01(\v2\x19.google.protobuf.DurationB\b\xe2\xf3\x18\x04\b\x030\x03R\bidWindow\x12'\n" +
+	"\vforget_idle\x18\x17 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\n" +
+	"forgetIdle\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01:<\xd2\xf3\x188\n" +
@@ -18651,11 +18848,14 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12*\n" +
 	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\x12\x1a\n" +
-	"\x04dead\x18\x04 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\x04dead\"D\n" +
+	"\x04dead\x18\x04 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\x04dead\"\x9d\x01\n" +
 	"\bLeaseRef\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1f\n" +
 	"\vlease_token\x18\x02 \x01(\x04R\n" +
-	"leaseToken\"\xb9\x01\n" +
+	"leaseToken\x12&\n" +
+	"\blease_ms\x18\x03 \x01(\rB\x06\xe2\xf3\x18\x02\b\x02H\x00R\aleaseMs\x88\x01\x01\x12\"\n" +
+	"\bsequence\x18\x04 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x03R\bsequenceB\v\n" +
+	"\t_lease_ms\"\xb9\x01\n" +
 	"\vRenewResult\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1f\n" +
 	"\vlease_token\x18\x02 \x01(\x04R\n" +
@@ -19059,12 +19259,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\tdiscarded\x18\x01 \x01(\x04R\tdiscarded\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1e\n" +
 	"\x06looked\x18\x03 \x01(\x04B\x06\xe2\xf3\x18\x02\b\x05R\x06looked:z\xd2\xf3\x18v\n" +
-	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\x84?\n" +
+	"\x05scope\x12XScope is set if the request had no filter, and so covered all dead letters of the group.\x1a\x06string0\x03:\tdiscarded\"\xb9D\n" +
 	"\rGroupSettings\x12\xbe\x01\n" +
 	"\x05start\x18\x01 \x01(\tB\xa2\x01\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18\x97\x01\n" +
-	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x80\x01\n" +
-	"\fmax_attempts\x18\x02 \x01(\rBX\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18N\n" +
-	"5make a packet a dead letter after `N` failed attempts\x1a\fmax attempts*\x0112\x041000H\x01R\vmaxAttempts\x88\x01\x01\x12\xb4\x01\n" +
+	"\x8b\x01where the group starts: earliest (the default), latest, or at the packets accepted since a `TIME`, such as 2026-12-01T08:00:00Z, -2h or -7d\x1a\x05startX\x01H\x00R\x05start\x88\x01\x01\x12\x94\x01\n" +
+	"\fmax_attempts\x18\x02 \x01(\rBl\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18b\n" +
+	"?make a packet a dead letter after `N` failed attempts; 0: never\x1a\fmax attempts*\x0112\x041000B\bno limitH\x01R\vmaxAttempts\x88\x01\x01\x12\xb4\x01\n" +
 	"\fbackoff_base\x18\x03 \x01(\v2\x19.google.protobuf.DurationBv\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18l\n" +
 	"Rwait for `DURATION` after the first failure; each further failure doubles the wait\x1a\bback-off*\x031ms2\a24h0m0sR\vbackoffBase\x12\x81\x01\n" +
 	"\vbackoff_max\x18\x04 \x01(\v2\x19.google.protobuf.DurationBE\xe2\xf3\x18\x02\b\x01\xe2\xf9\x18;\n" +
@@ -19149,7 +19349,13 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\fmore_budgets\x18B \x01(\tBZ\xe2\xf9\x18V\n" +
 	"1further windows of the budget; --budget sets them\x12\x00`\x0fj\x1da budget with several windowsH\x13R\vmoreBudgets\x88\x01\x01\x12\xb5\x01\n" +
 	"\x05limit\x18C \x01(\tB\x99\x01\xe2\xf9\x18\x94\x01\n" +
-	"Nalso keep to the shared limit `NAME`, together with its other groups; \"\": none\x1a\fshared limit\"\rmax_in_flight2\x03128:\x0ebytes of UTF-8`\x0fj\x0ea shared limitH\x14R\x05limit\x88\x01\x01\x1a[\n" +
+	"Nalso keep to the shared limit `NAME`, together with its other groups; \"\": none\x1a\fshared limit\"\rmax_in_flight2\x03128:\x0ebytes of UTF-8`\x0fj\x0ea shared limitH\x14R\x05limit\x88\x01\x01\x12\xcd\x01\n" +
+	"\ton_expiry\x18F \x01(\tB\xaa\x01\xe2\xf9\x18\xa5\x01\n" +
+	"``NAME` of what happens to a packet that expires: it becomes a dead letter, or the group drops it\x1a\ton expiry\"\ftime_to_liveJ\x04deadJ\x06delete`\x11j\x18deleting expired packetsH\x15R\bonExpiry\x88\x01\x01\x12\xc0\x01\n" +
+	"\tlate_done\x18G \x01(\bB\x9d\x01\xe2\xf9\x18\x98\x01\n" +
+	"faccept a packet as done even if its lease has ended, so that a slow worker does not repeat it for ever\x1a\tlate done\"\x05lease`\x11j\x1aaccepting late settlementsH\x16R\blateDone\x88\x01\x01\x12\xb4\x01\n" +
+	"\x06labels\x18H \x03(\v2(.waystation.v1.GroupSettings.LabelsEntryBr\xe2\xf3\x18\x02\b\x03\xe2\xf9\x18h\n" +
+	"Hattach a note to the group, as `NAME=TEXT`; NAME= removes it; repeatable\x1a\x05label`\x11j\x13a group with labelsR\x06labels\x1a[\n" +
 	"\x12KindResultTtlEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
 	"\x05value\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05value:\x028\x01\x1a?\n" +
@@ -19163,6 +19369,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a?\n" +
 	"\x11TenantBudgetEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01:\x04\xd8\xf3\x18\x01B\b\n" +
 	"\x06_startB\x0f\n" +
@@ -19189,7 +19398,11 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\b_fair_byB\x13\n" +
 	"\x11_more_rate_limitsB\x0f\n" +
 	"\r_more_budgetsB\b\n" +
-	"\x06_limit\"\xd9\x01\n" +
+	"\x06_limitB\f\n" +
+	"\n" +
+	"_on_expiryB\f\n" +
+	"\n" +
+	"_late_done\"\xd9\x01\n" +
 	"\x05Group\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12@\n" +
@@ -19288,7 +19501,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"unanswered\x18\x02 \x03(\rB\x06\xe2\xf3\x18\x02\b\x03R\n" +
 	"unansweredB\b\n" +
-	"\x06_total\"~\n" +
+	"\x06_total\"K\n" +
+	"\x13ResolveGroupRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
+	"\acurrent\x18\x02 \x01(\bB\x06\xe2\xf3\x18\x02\b\x05R\acurrent\"J\n" +
+	"\x14ResolveGroupResponse\x122\n" +
+	"\x05group\x18\x01 \x01(\v2\x14.waystation.v1.GroupB\x06\xe2\xf3\x18\x02 \x01R\x05group\"~\n" +
 	"\x11PurgeGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12S\n" +
 	"\x04mark\x18\x02 \x01(\tB?\xe2\xf3\x18;J9pass the mark of a count, or leave the field out to countR\x04mark\"\xa7\x01\n" +
@@ -19924,12 +20142,13 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\bresource\x18\x01 \x01(\tR\bresource\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12\x1c\n" +
 	"\tremaining\x18\x03 \x01(\x04R\tremaining\x12\x19\n" +
-	"\breset_ms\x18\x04 \x01(\rR\aresetMs\"\x84\x02\n" +
+	"\breset_ms\x18\x04 \x01(\rR\aresetMs\"\x9e\x02\n" +
 	"\x05Grant\x12E\n" +
 	"\x05allow\x18\x01 \x03(\tB/\xe2\xf3\x18+J)name at least one, or leave the field outR\x05allow\x12G\n" +
 	"\x05repos\x18\x02 \x03(\tB1\xe2\xf3\x18-\b\x03J)name at least one, or leave the field outR\x05repos\x12I\n" +
 	"\x06groups\x18\x03 \x03(\tB1\xe2\xf3\x18-\b\x03J)name at least one, or leave the field outR\x06groups\x12 \n" +
-	"\awebhook\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awebhook\"\xa2\x04\n" +
+	"\awebhook\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\awebhook\x12\x18\n" +
+	"\x03sqs\x18\x05 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\x03sqs\"\xa2\x04\n" +
 	"\x03Key\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x122\n" +
@@ -19954,11 +20173,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05grant\x18\x03 \x01(\v2\x14.waystation.v1.GrantB\x06\xe2\xf3\x18\x02 \x01R\x05grant\x12-\n" +
 	"\x06limits\x18\x04 \x01(\v2\x15.waystation.v1.LimitsR\x06limits\x123\n" +
 	"\aexpires\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\aexpires\x12%\n" +
-	"\x0ewebhook_secret\x18\x06 \x01(\tR\rwebhookSecret\"\x83\x01\n" +
+	"\x0ewebhook_secret\x18\x06 \x01(\tR\rwebhookSecret\"\xaf\x01\n" +
 	"\x11CreateKeyResponse\x12,\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.waystation.v1.KeyB\x06\xe2\xf3\x18\x02 \x01R\x03key\x12\x1e\n" +
 	"\x06secret\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06secret\x12 \n" +
-	"\vunconfirmed\x18\x03 \x03(\tR\vunconfirmed\"\xa4\x01\n" +
+	"\vunconfirmed\x18\x03 \x03(\tR\vunconfirmed\x12*\n" +
+	"\raccess_key_id\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\vaccessKeyId\"\xa4\x01\n" +
 	"\x10UpdateKeyRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\bR\acluster\x12-\n" +
@@ -19972,11 +20192,12 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\acluster\x18\x02 \x01(\bR\acluster\x123\n" +
 	"\aoverlap\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\aoverlap\x123\n" +
 	"\aexpires\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\aexpires\x12%\n" +
-	"\x0ewebhook_secret\x18\x05 \x01(\tR\rwebhookSecret\"\x83\x01\n" +
+	"\x0ewebhook_secret\x18\x05 \x01(\tR\rwebhookSecret\"\xaf\x01\n" +
 	"\x11RotateKeyResponse\x12,\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.waystation.v1.KeyB\x06\xe2\xf3\x18\x02 \x01R\x03key\x12\x1e\n" +
 	"\x06secret\x18\x02 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06secret\x12 \n" +
-	"\vunconfirmed\x18\x03 \x03(\tR\vunconfirmed\"@\n" +
+	"\vunconfirmed\x18\x03 \x03(\tR\vunconfirmed\x12*\n" +
+	"\raccess_key_id\x18\x04 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\vaccessKeyId\"@\n" +
 	"\x10RevokeKeyRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\bR\acluster\"c\n" +
@@ -20181,7 +20402,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04DONE\x10\x01\x12\t\n" +
 	"\x05RETRY\x10\x02\x12\b\n" +
 	"\x04DEAD\x10\x03\x12\v\n" +
-	"\aRELEASE\x10\x042\x89y\n" +
+	"\aRELEASE\x10\x042\xa3z\n" +
 	"\n" +
 	"Waystation\x12\x8f\x04\n" +
 	"\aPublish\x12\x1d.waystation.v1.PublishRequest\x1a\x1e.waystation.v1.PublishResponse\"\xc4\x03\xca\xf3\x18\xbf\x03\x12\x04send\x1a\x01\x012!\n" +
@@ -20252,7 +20473,9 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"ListGroups\x12 .waystation.v1.ListGroupsRequest\x1a!.waystation.v1.ListGroupsResponse\"\x90\x01\xca\xf3\x18\x8b\x01\x12\n" +
 	"group list\x1a\x03\x02\x03\x0420\n" +
 	".GET /v1/groups?counts&by&contains&limit&offset2F\n" +
-	"\x16GET /v1/groups/{group}\x12\bGetGroup\x1a\x1bGetGroup returns one group.*\x05Group\x12\x9b\x01\n" +
+	"\x16GET /v1/groups/{group}\x12\bGetGroup\x1a\x1bGetGroup returns one group.*\x05Group\x12\x97\x01\n" +
+	"\fResolveGroup\x12\".waystation.v1.ResolveGroupRequest\x1a#.waystation.v1.ResolveGroupResponse\">\xca\xf3\x18:\x12\x0fresolve a group\x1a\x04\x01\x02\x03\x042!\n" +
+	"\x1fGET /v1/groups/{group}/settings\x12\x9b\x01\n" +
 	"\x0fGetGroupHistory\x12%.waystation.v1.GetGroupHistoryRequest\x1a&.waystation.v1.GetGroupHistoryResponse\"9\xca\xf3\x185\x12\rgroup history\x1a\x02\x02\x042 \n" +
 	"\x1eGET /v1/groups/{group}/history\x12\x9f\x01\n" +
 	"\x10GetGroupActivity\x12&.waystation.v1.GetGroupActivityRequest\x1a'.waystation.v1.GetGroupActivityResponse\":\xca\xf3\x186\x12\x0egroup activity\x1a\x01\x042!\n" +
@@ -20434,7 +20657,7 @@ func file_waystation_v1_waystation_proto_rawDescGZIP() []byte {
 }
 
 var file_waystation_v1_waystation_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 243)
+var file_waystation_v1_waystation_proto_msgTypes = make([]protoimpl.MessageInfo, 246)
 var file_waystation_v1_waystation_proto_goTypes = []any{
 	(Priority)(0),                         // 0: waystation.v1.Priority
 	(ContentEncoding)(0),                  // 1: waystation.v1.ContentEncoding
@@ -20541,568 +20764,576 @@ var file_waystation_v1_waystation_proto_goTypes = []any{
 	(*DeleteGroupResponse)(nil),           // 102: waystation.v1.DeleteGroupResponse
 	(*ListGroupsRequest)(nil),             // 103: waystation.v1.ListGroupsRequest
 	(*ListGroupsResponse)(nil),            // 104: waystation.v1.ListGroupsResponse
-	(*PurgeGroupRequest)(nil),             // 105: waystation.v1.PurgeGroupRequest
-	(*PurgeGroupResponse)(nil),            // 106: waystation.v1.PurgeGroupResponse
-	(*GetGroupActivityRequest)(nil),       // 107: waystation.v1.GetGroupActivityRequest
-	(*GetGroupActivityResponse)(nil),      // 108: waystation.v1.GetGroupActivityResponse
-	(*RunningPacket)(nil),                 // 109: waystation.v1.RunningPacket
-	(*TenantActivity)(nil),                // 110: waystation.v1.TenantActivity
-	(*GetPositionRequest)(nil),            // 111: waystation.v1.GetPositionRequest
-	(*GetPositionResponse)(nil),           // 112: waystation.v1.GetPositionResponse
-	(*RetryNowRequest)(nil),               // 113: waystation.v1.RetryNowRequest
-	(*RetryNowResponse)(nil),              // 114: waystation.v1.RetryNowResponse
-	(*PromoteRepositoryRequest)(nil),      // 115: waystation.v1.PromoteRepositoryRequest
-	(*PromoteRepositoryResponse)(nil),     // 116: waystation.v1.PromoteRepositoryResponse
-	(*SeekGroupRequest)(nil),              // 117: waystation.v1.SeekGroupRequest
-	(*SeekGroupResponse)(nil),             // 118: waystation.v1.SeekGroupResponse
-	(*ListRepositoriesRequest)(nil),       // 119: waystation.v1.ListRepositoriesRequest
-	(*ListRepositoriesResponse)(nil),      // 120: waystation.v1.ListRepositoriesResponse
-	(*RepositorySummary)(nil),             // 121: waystation.v1.RepositorySummary
-	(*ListStuckRepositoriesRequest)(nil),  // 122: waystation.v1.ListStuckRepositoriesRequest
-	(*ListStuckRepositoriesResponse)(nil), // 123: waystation.v1.ListStuckRepositoriesResponse
-	(*StuckRepository)(nil),               // 124: waystation.v1.StuckRepository
-	(*CancelPacketRequest)(nil),           // 125: waystation.v1.CancelPacketRequest
-	(*CancelPacketResponse)(nil),          // 126: waystation.v1.CancelPacketResponse
-	(*ErasePacketRequest)(nil),            // 127: waystation.v1.ErasePacketRequest
-	(*ErasePacketResponse)(nil),           // 128: waystation.v1.ErasePacketResponse
-	(*NamespaceSettings)(nil),             // 129: waystation.v1.NamespaceSettings
-	(*Namespace)(nil),                     // 130: waystation.v1.Namespace
-	(*CreateNamespaceRequest)(nil),        // 131: waystation.v1.CreateNamespaceRequest
-	(*CreateNamespaceResponse)(nil),       // 132: waystation.v1.CreateNamespaceResponse
-	(*UpdateNamespaceRequest)(nil),        // 133: waystation.v1.UpdateNamespaceRequest
-	(*UpdateNamespaceResponse)(nil),       // 134: waystation.v1.UpdateNamespaceResponse
-	(*DeleteNamespaceRequest)(nil),        // 135: waystation.v1.DeleteNamespaceRequest
-	(*DeleteNamespaceResponse)(nil),       // 136: waystation.v1.DeleteNamespaceResponse
-	(*GetNamespaceRequest)(nil),           // 137: waystation.v1.GetNamespaceRequest
-	(*GetNamespaceResponse)(nil),          // 138: waystation.v1.GetNamespaceResponse
-	(*ListNamespacesRequest)(nil),         // 139: waystation.v1.ListNamespacesRequest
-	(*ListNamespacesResponse)(nil),        // 140: waystation.v1.ListNamespacesResponse
-	(*ScheduleDefinition)(nil),            // 141: waystation.v1.ScheduleDefinition
-	(*Schedule)(nil),                      // 142: waystation.v1.Schedule
-	(*CreateScheduleRequest)(nil),         // 143: waystation.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),        // 144: waystation.v1.CreateScheduleResponse
-	(*UpdateScheduleRequest)(nil),         // 145: waystation.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),        // 146: waystation.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),         // 147: waystation.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),        // 148: waystation.v1.DeleteScheduleResponse
-	(*ListSchedulesRequest)(nil),          // 149: waystation.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),         // 150: waystation.v1.ListSchedulesResponse
-	(*SharedLimitSettings)(nil),           // 151: waystation.v1.SharedLimitSettings
-	(*SharedLimit)(nil),                   // 152: waystation.v1.SharedLimit
-	(*CreateSharedLimitRequest)(nil),      // 153: waystation.v1.CreateSharedLimitRequest
-	(*CreateSharedLimitResponse)(nil),     // 154: waystation.v1.CreateSharedLimitResponse
-	(*UpdateSharedLimitRequest)(nil),      // 155: waystation.v1.UpdateSharedLimitRequest
-	(*UpdateSharedLimitResponse)(nil),     // 156: waystation.v1.UpdateSharedLimitResponse
-	(*DeleteSharedLimitRequest)(nil),      // 157: waystation.v1.DeleteSharedLimitRequest
-	(*DeleteSharedLimitResponse)(nil),     // 158: waystation.v1.DeleteSharedLimitResponse
-	(*ListSharedLimitsRequest)(nil),       // 159: waystation.v1.ListSharedLimitsRequest
-	(*ListSharedLimitsResponse)(nil),      // 160: waystation.v1.ListSharedLimitsResponse
-	(*CheckSettingsRequest)(nil),          // 161: waystation.v1.CheckSettingsRequest
-	(*CheckSettingsResponse)(nil),         // 162: waystation.v1.CheckSettingsResponse
-	(*UpgradeClusterRequest)(nil),         // 163: waystation.v1.UpgradeClusterRequest
-	(*UpgradeClusterResponse)(nil),        // 164: waystation.v1.UpgradeClusterResponse
-	(*ListFindingsRequest)(nil),           // 165: waystation.v1.ListFindingsRequest
-	(*ListFindingsResponse)(nil),          // 166: waystation.v1.ListFindingsResponse
-	(*Finding)(nil),                       // 167: waystation.v1.Finding
-	(*GetFiguresRequest)(nil),             // 168: waystation.v1.GetFiguresRequest
-	(*GetFiguresResponse)(nil),            // 169: waystation.v1.GetFiguresResponse
-	(*FigurePoint)(nil),                   // 170: waystation.v1.FigurePoint
-	(*Percentiles)(nil),                   // 171: waystation.v1.Percentiles
-	(*DescribeClusterRequest)(nil),        // 172: waystation.v1.DescribeClusterRequest
-	(*DescribeClusterResponse)(nil),       // 173: waystation.v1.DescribeClusterResponse
-	(*Zone)(nil),                          // 174: waystation.v1.Zone
-	(*RoundTrip)(nil),                     // 175: waystation.v1.RoundTrip
-	(*ZoneSurvival)(nil),                  // 176: waystation.v1.ZoneSurvival
-	(*PreferZonesRequest)(nil),            // 177: waystation.v1.PreferZonesRequest
-	(*PreferZonesResponse)(nil),           // 178: waystation.v1.PreferZonesResponse
-	(*DrainZoneRequest)(nil),              // 179: waystation.v1.DrainZoneRequest
-	(*DrainZoneResponse)(nil),             // 180: waystation.v1.DrainZoneResponse
-	(*Doubling)(nil),                      // 181: waystation.v1.Doubling
-	(*SplitProgress)(nil),                 // 182: waystation.v1.SplitProgress
-	(*DoublePartitionsRequest)(nil),       // 183: waystation.v1.DoublePartitionsRequest
-	(*DoublePartitionsResponse)(nil),      // 184: waystation.v1.DoublePartitionsResponse
-	(*SplitSpace)(nil),                    // 185: waystation.v1.SplitSpace
-	(*StopDoublingRequest)(nil),           // 186: waystation.v1.StopDoublingRequest
-	(*StopDoublingResponse)(nil),          // 187: waystation.v1.StopDoublingResponse
-	(*SetAutoDoublingRequest)(nil),        // 188: waystation.v1.SetAutoDoublingRequest
-	(*SetAutoDoublingResponse)(nil),       // 189: waystation.v1.SetAutoDoublingResponse
-	(*UpdateSafety)(nil),                  // 190: waystation.v1.UpdateSafety
-	(*Event)(nil),                         // 191: waystation.v1.Event
-	(*Operation)(nil),                     // 192: waystation.v1.Operation
-	(*DrainNodeRequest)(nil),              // 193: waystation.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),             // 194: waystation.v1.DrainNodeResponse
-	(*RemoveNodeRequest)(nil),             // 195: waystation.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),            // 196: waystation.v1.RemoveNodeResponse
-	(*Node)(nil),                          // 197: waystation.v1.Node
-	(*NodeDisk)(nil),                      // 198: waystation.v1.NodeDisk
-	(*Addresses)(nil),                     // 199: waystation.v1.Addresses
-	(*Partition)(nil),                     // 200: waystation.v1.Partition
-	(*VerifyClusterRequest)(nil),          // 201: waystation.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),         // 202: waystation.v1.VerifyClusterResponse
-	(*VerifiedGroup)(nil),                 // 203: waystation.v1.VerifiedGroup
-	(*VerifiedReplica)(nil),               // 204: waystation.v1.VerifiedReplica
-	(*ExportGroupRequest)(nil),            // 205: waystation.v1.ExportGroupRequest
-	(*ExportGroupResponse)(nil),           // 206: waystation.v1.ExportGroupResponse
-	(*RecordBackupRequest)(nil),           // 207: waystation.v1.RecordBackupRequest
-	(*RecordBackupResponse)(nil),          // 208: waystation.v1.RecordBackupResponse
-	(*GroupHead)(nil),                     // 209: waystation.v1.GroupHead
-	(*ListWorkersRequest)(nil),            // 210: waystation.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),           // 211: waystation.v1.ListWorkersResponse
-	(*Worker)(nil),                        // 212: waystation.v1.Worker
-	(*ListSlowPacketsRequest)(nil),        // 213: waystation.v1.ListSlowPacketsRequest
-	(*ListSlowPacketsResponse)(nil),       // 214: waystation.v1.ListSlowPacketsResponse
-	(*SlowPacket)(nil),                    // 215: waystation.v1.SlowPacket
-	(*Limits)(nil),                        // 216: waystation.v1.Limits
-	(*RateLimit)(nil),                     // 217: waystation.v1.RateLimit
-	(*Grant)(nil),                         // 218: waystation.v1.Grant
-	(*Key)(nil),                           // 219: waystation.v1.Key
-	(*CreateKeyRequest)(nil),              // 220: waystation.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),             // 221: waystation.v1.CreateKeyResponse
-	(*UpdateKeyRequest)(nil),              // 222: waystation.v1.UpdateKeyRequest
-	(*UpdateKeyResponse)(nil),             // 223: waystation.v1.UpdateKeyResponse
-	(*RotateKeyRequest)(nil),              // 224: waystation.v1.RotateKeyRequest
-	(*RotateKeyResponse)(nil),             // 225: waystation.v1.RotateKeyResponse
-	(*RevokeKeyRequest)(nil),              // 226: waystation.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),             // 227: waystation.v1.RevokeKeyResponse
-	(*ListKeysRequest)(nil),               // 228: waystation.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),              // 229: waystation.v1.ListKeysResponse
-	(*ConsoleSession)(nil),                // 230: waystation.v1.ConsoleSession
-	(*RequireKeysRequest)(nil),            // 231: waystation.v1.RequireKeysRequest
-	(*RequireKeysResponse)(nil),           // 232: waystation.v1.RequireKeysResponse
-	(*ListAuditRequest)(nil),              // 233: waystation.v1.ListAuditRequest
-	(*ListAuditResponse)(nil),             // 234: waystation.v1.ListAuditResponse
-	(*AuditRecord)(nil),                   // 235: waystation.v1.AuditRecord
-	(*CallSpec)(nil),                      // 236: waystation.v1.CallSpec
-	(*HttpRoute)(nil),                     // 237: waystation.v1.HttpRoute
-	(*JsonField)(nil),                     // 238: waystation.v1.JsonField
-	(*JsonKey)(nil),                       // 239: waystation.v1.JsonKey
-	(*Setting)(nil),                       // 240: waystation.v1.Setting
-	nil,                                   // 241: waystation.v1.CodePacket.MetadataEntry
-	nil,                                   // 242: waystation.v1.WorkOpen.MetadataEntry
-	nil,                                   // 243: waystation.v1.Delivery.SupersededMetadataEntry
-	nil,                                   // 244: waystation.v1.GroupSettings.KindResultTtlEntry
-	nil,                                   // 245: waystation.v1.GroupSettings.TenantWeightEntry
-	nil,                                   // 246: waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	nil,                                   // 247: waystation.v1.GroupSettings.TenantRateLimitEntry
-	nil,                                   // 248: waystation.v1.GroupSettings.TenantBudgetEntry
-	nil,                                   // 249: waystation.v1.Worker.MetadataEntry
-	(*HttpRoute_Header)(nil),              // 250: waystation.v1.HttpRoute.Header
-	(*HttpRoute_Event)(nil),               // 251: waystation.v1.HttpRoute.Event
-	(*durationpb.Duration)(nil),           // 252: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),         // 253: google.protobuf.Timestamp
-	(*descriptorpb.ServiceOptions)(nil),   // 254: google.protobuf.ServiceOptions
-	(*descriptorpb.MethodOptions)(nil),    // 255: google.protobuf.MethodOptions
-	(*descriptorpb.MessageOptions)(nil),   // 256: google.protobuf.MessageOptions
-	(*descriptorpb.FieldOptions)(nil),     // 257: google.protobuf.FieldOptions
+	(*ResolveGroupRequest)(nil),           // 105: waystation.v1.ResolveGroupRequest
+	(*ResolveGroupResponse)(nil),          // 106: waystation.v1.ResolveGroupResponse
+	(*PurgeGroupRequest)(nil),             // 107: waystation.v1.PurgeGroupRequest
+	(*PurgeGroupResponse)(nil),            // 108: waystation.v1.PurgeGroupResponse
+	(*GetGroupActivityRequest)(nil),       // 109: waystation.v1.GetGroupActivityRequest
+	(*GetGroupActivityResponse)(nil),      // 110: waystation.v1.GetGroupActivityResponse
+	(*RunningPacket)(nil),                 // 111: waystation.v1.RunningPacket
+	(*TenantActivity)(nil),                // 112: waystation.v1.TenantActivity
+	(*GetPositionRequest)(nil),            // 113: waystation.v1.GetPositionRequest
+	(*GetPositionResponse)(nil),           // 114: waystation.v1.GetPositionResponse
+	(*RetryNowRequest)(nil),               // 115: waystation.v1.RetryNowRequest
+	(*RetryNowResponse)(nil),              // 116: waystation.v1.RetryNowResponse
+	(*PromoteRepositoryRequest)(nil),      // 117: waystation.v1.PromoteRepositoryRequest
+	(*PromoteRepositoryResponse)(nil),     // 118: waystation.v1.PromoteRepositoryResponse
+	(*SeekGroupRequest)(nil),              // 119: waystation.v1.SeekGroupRequest
+	(*SeekGroupResponse)(nil),             // 120: waystation.v1.SeekGroupResponse
+	(*ListRepositoriesRequest)(nil),       // 121: waystation.v1.ListRepositoriesRequest
+	(*ListRepositoriesResponse)(nil),      // 122: waystation.v1.ListRepositoriesResponse
+	(*RepositorySummary)(nil),             // 123: waystation.v1.RepositorySummary
+	(*ListStuckRepositoriesRequest)(nil),  // 124: waystation.v1.ListStuckRepositoriesRequest
+	(*ListStuckRepositoriesResponse)(nil), // 125: waystation.v1.ListStuckRepositoriesResponse
+	(*StuckRepository)(nil),               // 126: waystation.v1.StuckRepository
+	(*CancelPacketRequest)(nil),           // 127: waystation.v1.CancelPacketRequest
+	(*CancelPacketResponse)(nil),          // 128: waystation.v1.CancelPacketResponse
+	(*ErasePacketRequest)(nil),            // 129: waystation.v1.ErasePacketRequest
+	(*ErasePacketResponse)(nil),           // 130: waystation.v1.ErasePacketResponse
+	(*NamespaceSettings)(nil),             // 131: waystation.v1.NamespaceSettings
+	(*Namespace)(nil),                     // 132: waystation.v1.Namespace
+	(*CreateNamespaceRequest)(nil),        // 133: waystation.v1.CreateNamespaceRequest
+	(*CreateNamespaceResponse)(nil),       // 134: waystation.v1.CreateNamespaceResponse
+	(*UpdateNamespaceRequest)(nil),        // 135: waystation.v1.UpdateNamespaceRequest
+	(*UpdateNamespaceResponse)(nil),       // 136: waystation.v1.UpdateNamespaceResponse
+	(*DeleteNamespaceRequest)(nil),        // 137: waystation.v1.DeleteNamespaceRequest
+	(*DeleteNamespaceResponse)(nil),       // 138: waystation.v1.DeleteNamespaceResponse
+	(*GetNamespaceRequest)(nil),           // 139: waystation.v1.GetNamespaceRequest
+	(*GetNamespaceResponse)(nil),          // 140: waystation.v1.GetNamespaceResponse
+	(*ListNamespacesRequest)(nil),         // 141: waystation.v1.ListNamespacesRequest
+	(*ListNamespacesResponse)(nil),        // 142: waystation.v1.ListNamespacesResponse
+	(*ScheduleDefinition)(nil),            // 143: waystation.v1.ScheduleDefinition
+	(*Schedule)(nil),                      // 144: waystation.v1.Schedule
+	(*CreateScheduleRequest)(nil),         // 145: waystation.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),        // 146: waystation.v1.CreateScheduleResponse
+	(*UpdateScheduleRequest)(nil),         // 147: waystation.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),        // 148: waystation.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),         // 149: waystation.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),        // 150: waystation.v1.DeleteScheduleResponse
+	(*ListSchedulesRequest)(nil),          // 151: waystation.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),         // 152: waystation.v1.ListSchedulesResponse
+	(*SharedLimitSettings)(nil),           // 153: waystation.v1.SharedLimitSettings
+	(*SharedLimit)(nil),                   // 154: waystation.v1.SharedLimit
+	(*CreateSharedLimitRequest)(nil),      // 155: waystation.v1.CreateSharedLimitRequest
+	(*CreateSharedLimitResponse)(nil),     // 156: waystation.v1.CreateSharedLimitResponse
+	(*UpdateSharedLimitRequest)(nil),      // 157: waystation.v1.UpdateSharedLimitRequest
+	(*UpdateSharedLimitResponse)(nil),     // 158: waystation.v1.UpdateSharedLimitResponse
+	(*DeleteSharedLimitRequest)(nil),      // 159: waystation.v1.DeleteSharedLimitRequest
+	(*DeleteSharedLimitResponse)(nil),     // 160: waystation.v1.DeleteSharedLimitResponse
+	(*ListSharedLimitsRequest)(nil),       // 161: waystation.v1.ListSharedLimitsRequest
+	(*ListSharedLimitsResponse)(nil),      // 162: waystation.v1.ListSharedLimitsResponse
+	(*CheckSettingsRequest)(nil),          // 163: waystation.v1.CheckSettingsRequest
+	(*CheckSettingsResponse)(nil),         // 164: waystation.v1.CheckSettingsResponse
+	(*UpgradeClusterRequest)(nil),         // 165: waystation.v1.UpgradeClusterRequest
+	(*UpgradeClusterResponse)(nil),        // 166: waystation.v1.UpgradeClusterResponse
+	(*ListFindingsRequest)(nil),           // 167: waystation.v1.ListFindingsRequest
+	(*ListFindingsResponse)(nil),          // 168: waystation.v1.ListFindingsResponse
+	(*Finding)(nil),                       // 169: waystation.v1.Finding
+	(*GetFiguresRequest)(nil),             // 170: waystation.v1.GetFiguresRequest
+	(*GetFiguresResponse)(nil),            // 171: waystation.v1.GetFiguresResponse
+	(*FigurePoint)(nil),                   // 172: waystation.v1.FigurePoint
+	(*Percentiles)(nil),                   // 173: waystation.v1.Percentiles
+	(*DescribeClusterRequest)(nil),        // 174: waystation.v1.DescribeClusterRequest
+	(*DescribeClusterResponse)(nil),       // 175: waystation.v1.DescribeClusterResponse
+	(*Zone)(nil),                          // 176: waystation.v1.Zone
+	(*RoundTrip)(nil),                     // 177: waystation.v1.RoundTrip
+	(*ZoneSurvival)(nil),                  // 178: waystation.v1.ZoneSurvival
+	(*PreferZonesRequest)(nil),            // 179: waystation.v1.PreferZonesRequest
+	(*PreferZonesResponse)(nil),           // 180: waystation.v1.PreferZonesResponse
+	(*DrainZoneRequest)(nil),              // 181: waystation.v1.DrainZoneRequest
+	(*DrainZoneResponse)(nil),             // 182: waystation.v1.DrainZoneResponse
+	(*Doubling)(nil),                      // 183: waystation.v1.Doubling
+	(*SplitProgress)(nil),                 // 184: waystation.v1.SplitProgress
+	(*DoublePartitionsRequest)(nil),       // 185: waystation.v1.DoublePartitionsRequest
+	(*DoublePartitionsResponse)(nil),      // 186: waystation.v1.DoublePartitionsResponse
+	(*SplitSpace)(nil),                    // 187: waystation.v1.SplitSpace
+	(*StopDoublingRequest)(nil),           // 188: waystation.v1.StopDoublingRequest
+	(*StopDoublingResponse)(nil),          // 189: waystation.v1.StopDoublingResponse
+	(*SetAutoDoublingRequest)(nil),        // 190: waystation.v1.SetAutoDoublingRequest
+	(*SetAutoDoublingResponse)(nil),       // 191: waystation.v1.SetAutoDoublingResponse
+	(*UpdateSafety)(nil),                  // 192: waystation.v1.UpdateSafety
+	(*Event)(nil),                         // 193: waystation.v1.Event
+	(*Operation)(nil),                     // 194: waystation.v1.Operation
+	(*DrainNodeRequest)(nil),              // 195: waystation.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),             // 196: waystation.v1.DrainNodeResponse
+	(*RemoveNodeRequest)(nil),             // 197: waystation.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),            // 198: waystation.v1.RemoveNodeResponse
+	(*Node)(nil),                          // 199: waystation.v1.Node
+	(*NodeDisk)(nil),                      // 200: waystation.v1.NodeDisk
+	(*Addresses)(nil),                     // 201: waystation.v1.Addresses
+	(*Partition)(nil),                     // 202: waystation.v1.Partition
+	(*VerifyClusterRequest)(nil),          // 203: waystation.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),         // 204: waystation.v1.VerifyClusterResponse
+	(*VerifiedGroup)(nil),                 // 205: waystation.v1.VerifiedGroup
+	(*VerifiedReplica)(nil),               // 206: waystation.v1.VerifiedReplica
+	(*ExportGroupRequest)(nil),            // 207: waystation.v1.ExportGroupRequest
+	(*ExportGroupResponse)(nil),           // 208: waystation.v1.ExportGroupResponse
+	(*RecordBackupRequest)(nil),           // 209: waystation.v1.RecordBackupRequest
+	(*RecordBackupResponse)(nil),          // 210: waystation.v1.RecordBackupResponse
+	(*GroupHead)(nil),                     // 211: waystation.v1.GroupHead
+	(*ListWorkersRequest)(nil),            // 212: waystation.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),           // 213: waystation.v1.ListWorkersResponse
+	(*Worker)(nil),                        // 214: waystation.v1.Worker
+	(*ListSlowPacketsRequest)(nil),        // 215: waystation.v1.ListSlowPacketsRequest
+	(*ListSlowPacketsResponse)(nil),       // 216: waystation.v1.ListSlowPacketsResponse
+	(*SlowPacket)(nil),                    // 217: waystation.v1.SlowPacket
+	(*Limits)(nil),                        // 218: waystation.v1.Limits
+	(*RateLimit)(nil),                     // 219: waystation.v1.RateLimit
+	(*Grant)(nil),                         // 220: waystation.v1.Grant
+	(*Key)(nil),                           // 221: waystation.v1.Key
+	(*CreateKeyRequest)(nil),              // 222: waystation.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),             // 223: waystation.v1.CreateKeyResponse
+	(*UpdateKeyRequest)(nil),              // 224: waystation.v1.UpdateKeyRequest
+	(*UpdateKeyResponse)(nil),             // 225: waystation.v1.UpdateKeyResponse
+	(*RotateKeyRequest)(nil),              // 226: waystation.v1.RotateKeyRequest
+	(*RotateKeyResponse)(nil),             // 227: waystation.v1.RotateKeyResponse
+	(*RevokeKeyRequest)(nil),              // 228: waystation.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),             // 229: waystation.v1.RevokeKeyResponse
+	(*ListKeysRequest)(nil),               // 230: waystation.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),              // 231: waystation.v1.ListKeysResponse
+	(*ConsoleSession)(nil),                // 232: waystation.v1.ConsoleSession
+	(*RequireKeysRequest)(nil),            // 233: waystation.v1.RequireKeysRequest
+	(*RequireKeysResponse)(nil),           // 234: waystation.v1.RequireKeysResponse
+	(*ListAuditRequest)(nil),              // 235: waystation.v1.ListAuditRequest
+	(*ListAuditResponse)(nil),             // 236: waystation.v1.ListAuditResponse
+	(*AuditRecord)(nil),                   // 237: waystation.v1.AuditRecord
+	(*CallSpec)(nil),                      // 238: waystation.v1.CallSpec
+	(*HttpRoute)(nil),                     // 239: waystation.v1.HttpRoute
+	(*JsonField)(nil),                     // 240: waystation.v1.JsonField
+	(*JsonKey)(nil),                       // 241: waystation.v1.JsonKey
+	(*Setting)(nil),                       // 242: waystation.v1.Setting
+	nil,                                   // 243: waystation.v1.CodePacket.MetadataEntry
+	nil,                                   // 244: waystation.v1.WorkOpen.MetadataEntry
+	nil,                                   // 245: waystation.v1.Delivery.SupersededMetadataEntry
+	nil,                                   // 246: waystation.v1.GroupSettings.KindResultTtlEntry
+	nil,                                   // 247: waystation.v1.GroupSettings.TenantWeightEntry
+	nil,                                   // 248: waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	nil,                                   // 249: waystation.v1.GroupSettings.TenantRateLimitEntry
+	nil,                                   // 250: waystation.v1.GroupSettings.TenantBudgetEntry
+	nil,                                   // 251: waystation.v1.GroupSettings.LabelsEntry
+	nil,                                   // 252: waystation.v1.Worker.MetadataEntry
+	(*HttpRoute_Header)(nil),              // 253: waystation.v1.HttpRoute.Header
+	(*HttpRoute_Event)(nil),               // 254: waystation.v1.HttpRoute.Event
+	(*durationpb.Duration)(nil),           // 255: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),         // 256: google.protobuf.Timestamp
+	(*descriptorpb.ServiceOptions)(nil),   // 257: google.protobuf.ServiceOptions
+	(*descriptorpb.MethodOptions)(nil),    // 258: google.protobuf.MethodOptions
+	(*descriptorpb.MessageOptions)(nil),   // 259: google.protobuf.MessageOptions
+	(*descriptorpb.FieldOptions)(nil),     // 260: google.protobuf.FieldOptions
 }
 var file_waystation_v1_waystation_proto_depIdxs = []int32{
-	241, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
+	243, // 0: waystation.v1.CodePacket.metadata:type_name -> waystation.v1.CodePacket.MetadataEntry
 	9,   // 1: waystation.v1.CodePacket.position:type_name -> waystation.v1.Position
 	0,   // 2: waystation.v1.CodePacket.priority:type_name -> waystation.v1.Priority
 	1,   // 3: waystation.v1.CodePacket.content_encoding:type_name -> waystation.v1.ContentEncoding
-	252, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
-	252, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
-	253, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
-	10,  // 7: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
-	11,  // 8: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
-	10,  // 9: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
-	20,  // 10: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
-	17,  // 11: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
-	217, // 12: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
-	18,  // 13: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
-	19,  // 14: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
-	11,  // 15: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
-	12,  // 16: waystation.v1.PublishResult.error:type_name -> waystation.v1.Error
-	22,  // 17: waystation.v1.WorkRequest.open:type_name -> waystation.v1.WorkOpen
-	25,  // 18: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
-	27,  // 19: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
-	27,  // 20: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
-	242, // 21: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
-	24,  // 22: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
-	26,  // 23: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
-	28,  // 24: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
-	10,  // 25: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
-	253, // 26: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
-	253, // 27: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
-	243, // 28: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
-	2,   // 29: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
-	10,  // 30: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
-	12,  // 31: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
-	253, // 32: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
-	12,  // 33: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
-	24,  // 34: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
-	25,  // 35: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
-	26,  // 36: waystation.v1.SettleResponse.results:type_name -> waystation.v1.SettlementResult
-	27,  // 37: waystation.v1.RenewRequest.leases:type_name -> waystation.v1.LeaseRef
-	28,  // 38: waystation.v1.RenewResponse.results:type_name -> waystation.v1.RenewResult
-	10,  // 39: waystation.v1.CallRequest.packet:type_name -> waystation.v1.CodePacket
-	11,  // 40: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
-	39,  // 41: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
-	39,  // 42: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
-	253, // 43: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
-	39,  // 44: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
-	50,  // 45: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
-	51,  // 46: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
-	49,  // 47: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
-	10,  // 48: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
-	253, // 49: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
-	81,  // 50: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
-	54,  // 51: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
-	253, // 52: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
-	0,   // 53: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
-	253, // 54: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
-	253, // 55: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
-	57,  // 56: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
-	60,  // 57: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
-	253, // 58: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
-	50,  // 59: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
-	71,  // 60: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
-	73,  // 61: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
-	253, // 62: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
-	253, // 63: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
-	72,  // 64: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
-	253, // 65: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
-	253, // 66: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
-	253, // 67: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	253, // 68: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	80,  // 69: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
-	253, // 70: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	253, // 71: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	78,  // 72: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
-	253, // 73: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
-	253, // 74: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
-	253, // 75: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
-	253, // 76: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
-	81,  // 77: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
-	10,  // 78: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
-	253, // 79: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
-	253, // 80: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	253, // 81: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	79,  // 82: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	253, // 83: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
-	253, // 84: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
-	79,  // 85: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
-	252, // 86: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
-	252, // 87: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
-	252, // 88: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
-	252, // 89: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
-	252, // 90: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
-	244, // 91: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
-	252, // 92: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
-	252, // 93: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
-	252, // 94: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
-	252, // 95: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
-	245, // 96: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
-	246, // 97: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
-	247, // 98: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
-	248, // 99: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
-	86,  // 100: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
-	88,  // 101: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
-	89,  // 102: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
-	253, // 103: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	253, // 104: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
-	252, // 105: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
-	90,  // 106: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
-	91,  // 107: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
-	90,  // 108: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
-	87,  // 109: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
-	94,  // 110: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
-	95,  // 111: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
-	253, // 112: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
-	253, // 113: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
-	86,  // 114: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	87,  // 115: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
-	86,  // 116: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
-	87,  // 117: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
-	100, // 118: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
-	253, // 119: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
-	87,  // 120: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
-	109, // 121: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
-	110, // 122: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
-	253, // 123: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
-	252, // 124: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
-	253, // 125: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
-	252, // 126: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
-	253, // 127: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
-	252, // 128: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
-	121, // 129: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
-	253, // 130: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
-	124, // 131: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
-	253, // 132: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
-	72,  // 133: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
-	252, // 134: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
-	252, // 135: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
-	252, // 136: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
-	216, // 137: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
-	129, // 138: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
-	129, // 139: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	130, // 140: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	129, // 141: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
-	130, // 142: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	130, // 143: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
-	129, // 144: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
-	130, // 145: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
-	10,  // 146: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
-	141, // 147: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
-	253, // 148: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
-	253, // 149: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
-	141, // 150: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	142, // 151: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	141, // 152: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
-	142, // 153: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
-	142, // 154: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
-	151, // 155: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
-	151, // 156: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	152, // 157: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	151, // 158: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
-	152, // 159: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
-	152, // 160: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
-	86,  // 161: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
-	129, // 162: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
-	141, // 163: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
-	151, // 164: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	86,  // 165: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
-	129, // 166: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
-	141, // 167: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
-	151, // 168: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
-	167, // 169: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
-	253, // 170: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
-	253, // 171: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
-	253, // 172: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
-	170, // 173: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
-	253, // 174: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
-	253, // 175: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
-	253, // 176: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
-	171, // 177: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
-	171, // 178: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
-	197, // 179: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
-	200, // 180: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
-	192, // 181: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
-	191, // 182: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
-	174, // 183: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
-	176, // 184: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
-	181, // 185: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
-	175, // 186: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
-	182, // 187: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
-	185, // 188: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
-	253, // 189: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
-	253, // 190: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
-	199, // 191: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
-	198, // 192: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
-	203, // 193: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
-	204, // 194: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
-	209, // 195: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
-	253, // 196: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
-	212, // 197: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
-	249, // 198: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
-	253, // 199: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
-	253, // 200: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
-	215, // 201: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
-	253, // 202: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
-	252, // 203: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
-	218, // 204: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
-	216, // 205: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
-	253, // 206: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
-	253, // 207: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
-	253, // 208: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
-	253, // 209: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
-	253, // 210: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
-	218, // 211: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
-	216, // 212: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
-	252, // 213: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
-	219, // 214: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
-	216, // 215: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
-	252, // 216: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
-	219, // 217: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
-	252, // 218: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
-	252, // 219: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
-	219, // 220: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
-	219, // 221: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
-	219, // 222: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
-	253, // 223: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
-	253, // 224: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
-	253, // 225: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	253, // 226: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	235, // 227: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
-	253, // 228: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
-	253, // 229: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
-	3,   // 230: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
-	4,   // 231: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
-	237, // 232: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
-	5,   // 233: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
-	251, // 234: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
-	6,   // 235: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
-	250, // 236: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
-	7,   // 237: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
-	8,   // 238: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
-	7,   // 239: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
-	252, // 240: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
-	254, // 241: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
-	255, // 242: waystation.v1.call:extendee -> google.protobuf.MethodOptions
-	256, // 243: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
-	256, // 244: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
-	257, // 245: waystation.v1.json:extendee -> google.protobuf.FieldOptions
-	257, // 246: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
-	236, // 247: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
-	236, // 248: waystation.v1.call:type_name -> waystation.v1.CallSpec
-	239, // 249: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
-	238, // 250: waystation.v1.json:type_name -> waystation.v1.JsonField
-	240, // 251: waystation.v1.setting:type_name -> waystation.v1.Setting
-	13,  // 252: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
-	15,  // 253: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
-	21,  // 254: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
-	29,  // 255: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
-	31,  // 256: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
-	33,  // 257: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
-	35,  // 258: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
-	37,  // 259: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
-	40,  // 260: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
-	42,  // 261: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
-	47,  // 262: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
-	61,  // 263: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
-	52,  // 264: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
-	55,  // 265: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
-	58,  // 266: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
-	63,  // 267: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
-	65,  // 268: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
-	67,  // 269: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
-	69,  // 270: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
-	74,  // 271: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
-	76,  // 272: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
-	82,  // 273: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
-	84,  // 274: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
-	96,  // 275: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
-	98,  // 276: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
-	101, // 277: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
-	103, // 278: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
-	92,  // 279: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
-	107, // 280: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
-	111, // 281: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
-	105, // 282: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
-	113, // 283: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
-	115, // 284: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
-	117, // 285: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
-	119, // 286: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
-	122, // 287: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
-	125, // 288: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
-	127, // 289: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
-	131, // 290: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
-	133, // 291: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
-	135, // 292: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
-	137, // 293: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
-	139, // 294: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
-	143, // 295: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
-	145, // 296: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
-	147, // 297: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
-	149, // 298: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
-	153, // 299: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
-	155, // 300: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
-	157, // 301: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
-	159, // 302: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
-	161, // 303: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
-	163, // 304: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
-	210, // 305: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
-	213, // 306: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
-	165, // 307: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
-	168, // 308: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
-	172, // 309: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
-	193, // 310: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
-	195, // 311: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
-	177, // 312: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
-	179, // 313: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
-	183, // 314: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
-	186, // 315: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
-	188, // 316: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
-	201, // 317: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
-	205, // 318: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
-	207, // 319: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
-	220, // 320: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
-	222, // 321: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
-	224, // 322: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
-	226, // 323: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
-	228, // 324: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
-	231, // 325: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
-	233, // 326: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
-	14,  // 327: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
-	16,  // 328: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
-	23,  // 329: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
-	30,  // 330: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
-	32,  // 331: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
-	34,  // 332: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
-	36,  // 333: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
-	38,  // 334: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
-	41,  // 335: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
-	43,  // 336: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
-	48,  // 337: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
-	62,  // 338: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
-	53,  // 339: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
-	56,  // 340: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
-	59,  // 341: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
-	64,  // 342: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
-	66,  // 343: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
-	68,  // 344: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
-	70,  // 345: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
-	75,  // 346: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
-	77,  // 347: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
-	83,  // 348: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
-	85,  // 349: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
-	97,  // 350: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
-	99,  // 351: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
-	102, // 352: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
-	104, // 353: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
-	93,  // 354: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
-	108, // 355: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
-	112, // 356: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
-	106, // 357: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
-	114, // 358: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
-	116, // 359: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
-	118, // 360: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
-	120, // 361: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
-	123, // 362: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
-	126, // 363: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
-	128, // 364: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
-	132, // 365: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
-	134, // 366: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
-	136, // 367: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
-	138, // 368: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
-	140, // 369: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
-	144, // 370: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
-	146, // 371: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
-	148, // 372: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
-	150, // 373: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
-	154, // 374: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
-	156, // 375: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
-	158, // 376: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
-	160, // 377: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
-	162, // 378: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
-	164, // 379: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
-	211, // 380: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
-	214, // 381: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
-	166, // 382: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
-	169, // 383: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
-	173, // 384: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
-	194, // 385: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
-	196, // 386: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
-	178, // 387: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
-	180, // 388: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
-	184, // 389: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
-	187, // 390: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
-	189, // 391: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
-	202, // 392: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
-	206, // 393: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
-	208, // 394: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
-	221, // 395: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
-	223, // 396: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
-	225, // 397: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
-	227, // 398: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
-	229, // 399: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
-	232, // 400: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
-	234, // 401: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
-	327, // [327:402] is the sub-list for method output_type
-	252, // [252:327] is the sub-list for method input_type
-	247, // [247:252] is the sub-list for extension type_name
-	241, // [241:247] is the sub-list for extension extendee
-	0,   // [0:241] is the sub-list for field type_name
+	255, // 4: waystation.v1.CodePacket.time_to_live:type_name -> google.protobuf.Duration
+	255, // 5: waystation.v1.CodePacket.deliver_after:type_name -> google.protobuf.Duration
+	256, // 6: waystation.v1.CodePacket.created_at:type_name -> google.protobuf.Timestamp
+	255, // 7: waystation.v1.CodePacket.id_window:type_name -> google.protobuf.Duration
+	10,  // 8: waystation.v1.PublishRequest.packet:type_name -> waystation.v1.CodePacket
+	11,  // 9: waystation.v1.PublishResponse.receipt:type_name -> waystation.v1.Receipt
+	10,  // 10: waystation.v1.PublishStreamRequest.packets:type_name -> waystation.v1.CodePacket
+	20,  // 11: waystation.v1.PublishStreamResponse.results:type_name -> waystation.v1.PublishResult
+	17,  // 12: waystation.v1.PublishStreamResponse.routes:type_name -> waystation.v1.Routes
+	219, // 13: waystation.v1.PublishStreamResponse.rate_limit:type_name -> waystation.v1.RateLimit
+	18,  // 14: waystation.v1.Routes.nodes:type_name -> waystation.v1.RouteNode
+	19,  // 15: waystation.v1.Routes.partitions:type_name -> waystation.v1.RoutePartition
+	11,  // 16: waystation.v1.PublishResult.receipt:type_name -> waystation.v1.Receipt
+	12,  // 17: waystation.v1.PublishResult.error:type_name -> waystation.v1.Error
+	22,  // 18: waystation.v1.WorkRequest.open:type_name -> waystation.v1.WorkOpen
+	25,  // 19: waystation.v1.WorkRequest.settlements:type_name -> waystation.v1.Settlement
+	27,  // 20: waystation.v1.WorkRequest.renewals:type_name -> waystation.v1.LeaseRef
+	27,  // 21: waystation.v1.WorkRequest.returns:type_name -> waystation.v1.LeaseRef
+	244, // 22: waystation.v1.WorkOpen.metadata:type_name -> waystation.v1.WorkOpen.MetadataEntry
+	24,  // 23: waystation.v1.WorkResponse.deliveries:type_name -> waystation.v1.Delivery
+	26,  // 24: waystation.v1.WorkResponse.settlements:type_name -> waystation.v1.SettlementResult
+	28,  // 25: waystation.v1.WorkResponse.renewals:type_name -> waystation.v1.RenewResult
+	10,  // 26: waystation.v1.Delivery.packet:type_name -> waystation.v1.CodePacket
+	256, // 27: waystation.v1.Delivery.lease_expires_at:type_name -> google.protobuf.Timestamp
+	256, // 28: waystation.v1.Delivery.accepted_at:type_name -> google.protobuf.Timestamp
+	245, // 29: waystation.v1.Delivery.superseded_metadata:type_name -> waystation.v1.Delivery.SupersededMetadataEntry
+	2,   // 30: waystation.v1.Settlement.outcome:type_name -> waystation.v1.Outcome
+	10,  // 31: waystation.v1.Settlement.next:type_name -> waystation.v1.CodePacket
+	12,  // 32: waystation.v1.SettlementResult.error:type_name -> waystation.v1.Error
+	256, // 33: waystation.v1.RenewResult.lease_expires_at:type_name -> google.protobuf.Timestamp
+	12,  // 34: waystation.v1.RenewResult.error:type_name -> waystation.v1.Error
+	24,  // 35: waystation.v1.PullResponse.deliveries:type_name -> waystation.v1.Delivery
+	25,  // 36: waystation.v1.SettleRequest.settlements:type_name -> waystation.v1.Settlement
+	26,  // 37: waystation.v1.SettleResponse.results:type_name -> waystation.v1.SettlementResult
+	27,  // 38: waystation.v1.RenewRequest.leases:type_name -> waystation.v1.LeaseRef
+	28,  // 39: waystation.v1.RenewResponse.results:type_name -> waystation.v1.RenewResult
+	10,  // 40: waystation.v1.CallRequest.packet:type_name -> waystation.v1.CodePacket
+	11,  // 41: waystation.v1.CallResponse.receipt:type_name -> waystation.v1.Receipt
+	39,  // 42: waystation.v1.CallResponse.result:type_name -> waystation.v1.PacketResult
+	39,  // 43: waystation.v1.GetResultResponse.result:type_name -> waystation.v1.PacketResult
+	256, // 44: waystation.v1.PacketResult.expires_at:type_name -> google.protobuf.Timestamp
+	39,  // 45: waystation.v1.ReadOutputResponse.outcome:type_name -> waystation.v1.PacketResult
+	50,  // 46: waystation.v1.LookupPacketResponse.packet:type_name -> waystation.v1.StoredPacket
+	51,  // 47: waystation.v1.LookupPacketResponse.groups:type_name -> waystation.v1.PacketState
+	49,  // 48: waystation.v1.LookupPacketResponse.preview:type_name -> waystation.v1.ContentPreview
+	10,  // 49: waystation.v1.StoredPacket.packet:type_name -> waystation.v1.CodePacket
+	256, // 50: waystation.v1.StoredPacket.accepted_at:type_name -> google.protobuf.Timestamp
+	81,  // 51: waystation.v1.PacketState.failures:type_name -> waystation.v1.Failure
+	54,  // 52: waystation.v1.ReadLaneResponse.packets:type_name -> waystation.v1.LanePacket
+	256, // 53: waystation.v1.ReadLaneResponse.now:type_name -> google.protobuf.Timestamp
+	0,   // 54: waystation.v1.LanePacket.priority:type_name -> waystation.v1.Priority
+	256, // 55: waystation.v1.LanePacket.accepted_at:type_name -> google.protobuf.Timestamp
+	256, // 56: waystation.v1.LanePacket.until:type_name -> google.protobuf.Timestamp
+	57,  // 57: waystation.v1.SearchRepositoriesResponse.repos:type_name -> waystation.v1.RepositoryMatch
+	60,  // 58: waystation.v1.SearchPacketsResponse.packets:type_name -> waystation.v1.PacketMatch
+	256, // 59: waystation.v1.PacketMatch.accepted_at:type_name -> google.protobuf.Timestamp
+	50,  // 60: waystation.v1.ReadPacketsResponse.packets:type_name -> waystation.v1.StoredPacket
+	71,  // 61: waystation.v1.GetRepositoryResponse.groups:type_name -> waystation.v1.GroupCursor
+	73,  // 62: waystation.v1.GroupCursor.cursors:type_name -> waystation.v1.Cursors
+	256, // 63: waystation.v1.GroupCursor.leased_until:type_name -> google.protobuf.Timestamp
+	256, // 64: waystation.v1.GroupCursor.ready_at:type_name -> google.protobuf.Timestamp
+	72,  // 65: waystation.v1.GroupCursor.status:type_name -> waystation.v1.LaneStatus
+	256, // 66: waystation.v1.LaneStatus.since:type_name -> google.protobuf.Timestamp
+	256, // 67: waystation.v1.LaneStatus.until:type_name -> google.protobuf.Timestamp
+	256, // 68: waystation.v1.ListDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	256, // 69: waystation.v1.ListDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	80,  // 70: waystation.v1.ListDeadLettersResponse.dead:type_name -> waystation.v1.DeadLetter
+	256, // 71: waystation.v1.CountDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	256, // 72: waystation.v1.CountDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	78,  // 73: waystation.v1.CountDeadLettersResponse.error_groups:type_name -> waystation.v1.ErrorGroup
+	256, // 74: waystation.v1.CountDeadLettersResponse.until:type_name -> google.protobuf.Timestamp
+	256, // 75: waystation.v1.ErrorGroup.first_at:type_name -> google.protobuf.Timestamp
+	256, // 76: waystation.v1.ErrorGroup.last_at:type_name -> google.protobuf.Timestamp
+	256, // 77: waystation.v1.DeadLetter.at:type_name -> google.protobuf.Timestamp
+	81,  // 78: waystation.v1.DeadLetter.failures:type_name -> waystation.v1.Failure
+	10,  // 79: waystation.v1.DeadLetter.packet:type_name -> waystation.v1.CodePacket
+	256, // 80: waystation.v1.Failure.at:type_name -> google.protobuf.Timestamp
+	256, // 81: waystation.v1.RedriveDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	256, // 82: waystation.v1.RedriveDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	79,  // 83: waystation.v1.RedriveDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
+	256, // 84: waystation.v1.DiscardDeadLettersRequest.until:type_name -> google.protobuf.Timestamp
+	256, // 85: waystation.v1.DiscardDeadLettersRequest.since:type_name -> google.protobuf.Timestamp
+	79,  // 86: waystation.v1.DiscardDeadLettersRequest.letters:type_name -> waystation.v1.DeadLetterRef
+	255, // 87: waystation.v1.GroupSettings.backoff_base:type_name -> google.protobuf.Duration
+	255, // 88: waystation.v1.GroupSettings.backoff_max:type_name -> google.protobuf.Duration
+	255, // 89: waystation.v1.GroupSettings.lease:type_name -> google.protobuf.Duration
+	255, // 90: waystation.v1.GroupSettings.time_to_live:type_name -> google.protobuf.Duration
+	255, // 91: waystation.v1.GroupSettings.result_ttl:type_name -> google.protobuf.Duration
+	246, // 92: waystation.v1.GroupSettings.kind_result_ttl:type_name -> waystation.v1.GroupSettings.KindResultTtlEntry
+	255, // 93: waystation.v1.GroupSettings.debounce:type_name -> google.protobuf.Duration
+	255, // 94: waystation.v1.GroupSettings.debounce_max:type_name -> google.protobuf.Duration
+	255, // 95: waystation.v1.GroupSettings.rate_period:type_name -> google.protobuf.Duration
+	255, // 96: waystation.v1.GroupSettings.budget_period:type_name -> google.protobuf.Duration
+	247, // 97: waystation.v1.GroupSettings.tenant_weight:type_name -> waystation.v1.GroupSettings.TenantWeightEntry
+	248, // 98: waystation.v1.GroupSettings.tenant_max_in_flight:type_name -> waystation.v1.GroupSettings.TenantMaxInFlightEntry
+	249, // 99: waystation.v1.GroupSettings.tenant_rate_limit:type_name -> waystation.v1.GroupSettings.TenantRateLimitEntry
+	250, // 100: waystation.v1.GroupSettings.tenant_budget:type_name -> waystation.v1.GroupSettings.TenantBudgetEntry
+	251, // 101: waystation.v1.GroupSettings.labels:type_name -> waystation.v1.GroupSettings.LabelsEntry
+	86,  // 102: waystation.v1.Group.settings:type_name -> waystation.v1.GroupSettings
+	88,  // 103: waystation.v1.Group.counts:type_name -> waystation.v1.GroupCounts
+	89,  // 104: waystation.v1.Group.flow:type_name -> waystation.v1.GroupFlow
+	256, // 105: waystation.v1.GroupCounts.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	256, // 106: waystation.v1.GroupCounts.held_until:type_name -> google.protobuf.Timestamp
+	255, // 107: waystation.v1.GroupFlow.catch_up:type_name -> google.protobuf.Duration
+	90,  // 108: waystation.v1.GroupFlow.rates:type_name -> waystation.v1.GroupRates
+	91,  // 109: waystation.v1.GroupFlow.variants:type_name -> waystation.v1.VariantFlow
+	90,  // 110: waystation.v1.VariantFlow.rates:type_name -> waystation.v1.GroupRates
+	87,  // 111: waystation.v1.GetGroupHistoryResponse.group:type_name -> waystation.v1.Group
+	94,  // 112: waystation.v1.GetGroupHistoryResponse.minutes:type_name -> waystation.v1.GroupMinute
+	95,  // 113: waystation.v1.GetGroupHistoryResponse.forecast:type_name -> waystation.v1.ForecastMinute
+	256, // 114: waystation.v1.GroupMinute.at:type_name -> google.protobuf.Timestamp
+	256, // 115: waystation.v1.ForecastMinute.at:type_name -> google.protobuf.Timestamp
+	86,  // 116: waystation.v1.CreateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	87,  // 117: waystation.v1.CreateGroupResponse.group:type_name -> waystation.v1.Group
+	86,  // 118: waystation.v1.UpdateGroupRequest.settings:type_name -> waystation.v1.GroupSettings
+	87,  // 119: waystation.v1.UpdateGroupResponse.group:type_name -> waystation.v1.Group
+	100, // 120: waystation.v1.UpdateGroupResponse.resumed:type_name -> waystation.v1.Resumed
+	256, // 121: waystation.v1.Resumed.held_until:type_name -> google.protobuf.Timestamp
+	87,  // 122: waystation.v1.ListGroupsResponse.groups:type_name -> waystation.v1.Group
+	87,  // 123: waystation.v1.ResolveGroupResponse.group:type_name -> waystation.v1.Group
+	111, // 124: waystation.v1.GetGroupActivityResponse.running:type_name -> waystation.v1.RunningPacket
+	112, // 125: waystation.v1.GetGroupActivityResponse.tenants:type_name -> waystation.v1.TenantActivity
+	256, // 126: waystation.v1.RunningPacket.since:type_name -> google.protobuf.Timestamp
+	255, // 127: waystation.v1.GetPositionResponse.wait:type_name -> google.protobuf.Duration
+	256, // 128: waystation.v1.SeekGroupRequest.to:type_name -> google.protobuf.Timestamp
+	255, // 129: waystation.v1.SeekGroupRequest.ago:type_name -> google.protobuf.Duration
+	256, // 130: waystation.v1.SeekGroupResponse.to:type_name -> google.protobuf.Timestamp
+	255, // 131: waystation.v1.SeekGroupResponse.keep:type_name -> google.protobuf.Duration
+	123, // 132: waystation.v1.ListRepositoriesResponse.repos:type_name -> waystation.v1.RepositorySummary
+	256, // 133: waystation.v1.RepositorySummary.oldest_accepted_at:type_name -> google.protobuf.Timestamp
+	126, // 134: waystation.v1.ListStuckRepositoriesResponse.repos:type_name -> waystation.v1.StuckRepository
+	256, // 135: waystation.v1.StuckRepository.since:type_name -> google.protobuf.Timestamp
+	72,  // 136: waystation.v1.StuckRepository.status:type_name -> waystation.v1.LaneStatus
+	255, // 137: waystation.v1.NamespaceSettings.retention:type_name -> google.protobuf.Duration
+	255, // 138: waystation.v1.NamespaceSettings.dedup_window:type_name -> google.protobuf.Duration
+	255, // 139: waystation.v1.NamespaceSettings.keep:type_name -> google.protobuf.Duration
+	218, // 140: waystation.v1.NamespaceSettings.limits:type_name -> waystation.v1.Limits
+	131, // 141: waystation.v1.Namespace.settings:type_name -> waystation.v1.NamespaceSettings
+	131, // 142: waystation.v1.CreateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	132, // 143: waystation.v1.CreateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	131, // 144: waystation.v1.UpdateNamespaceRequest.settings:type_name -> waystation.v1.NamespaceSettings
+	132, // 145: waystation.v1.UpdateNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	132, // 146: waystation.v1.GetNamespaceResponse.namespace:type_name -> waystation.v1.Namespace
+	131, // 147: waystation.v1.GetNamespaceResponse.effective:type_name -> waystation.v1.NamespaceSettings
+	132, // 148: waystation.v1.ListNamespacesResponse.namespaces:type_name -> waystation.v1.Namespace
+	10,  // 149: waystation.v1.ScheduleDefinition.packet:type_name -> waystation.v1.CodePacket
+	143, // 150: waystation.v1.Schedule.definition:type_name -> waystation.v1.ScheduleDefinition
+	256, // 151: waystation.v1.Schedule.last_at:type_name -> google.protobuf.Timestamp
+	256, // 152: waystation.v1.Schedule.next_at:type_name -> google.protobuf.Timestamp
+	143, // 153: waystation.v1.CreateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	144, // 154: waystation.v1.CreateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	143, // 155: waystation.v1.UpdateScheduleRequest.definition:type_name -> waystation.v1.ScheduleDefinition
+	144, // 156: waystation.v1.UpdateScheduleResponse.schedule:type_name -> waystation.v1.Schedule
+	144, // 157: waystation.v1.ListSchedulesResponse.schedules:type_name -> waystation.v1.Schedule
+	153, // 158: waystation.v1.SharedLimit.settings:type_name -> waystation.v1.SharedLimitSettings
+	153, // 159: waystation.v1.CreateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	154, // 160: waystation.v1.CreateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	153, // 161: waystation.v1.UpdateSharedLimitRequest.settings:type_name -> waystation.v1.SharedLimitSettings
+	154, // 162: waystation.v1.UpdateSharedLimitResponse.limit:type_name -> waystation.v1.SharedLimit
+	154, // 163: waystation.v1.ListSharedLimitsResponse.limits:type_name -> waystation.v1.SharedLimit
+	86,  // 164: waystation.v1.CheckSettingsRequest.group:type_name -> waystation.v1.GroupSettings
+	131, // 165: waystation.v1.CheckSettingsRequest.namespace:type_name -> waystation.v1.NamespaceSettings
+	143, // 166: waystation.v1.CheckSettingsRequest.schedule:type_name -> waystation.v1.ScheduleDefinition
+	153, // 167: waystation.v1.CheckSettingsRequest.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	86,  // 168: waystation.v1.CheckSettingsResponse.group:type_name -> waystation.v1.GroupSettings
+	131, // 169: waystation.v1.CheckSettingsResponse.namespace:type_name -> waystation.v1.NamespaceSettings
+	143, // 170: waystation.v1.CheckSettingsResponse.schedule:type_name -> waystation.v1.ScheduleDefinition
+	153, // 171: waystation.v1.CheckSettingsResponse.shared_limit:type_name -> waystation.v1.SharedLimitSettings
+	169, // 172: waystation.v1.ListFindingsResponse.findings:type_name -> waystation.v1.Finding
+	256, // 173: waystation.v1.ListFindingsResponse.checked_at:type_name -> google.protobuf.Timestamp
+	256, // 174: waystation.v1.Finding.since:type_name -> google.protobuf.Timestamp
+	256, // 175: waystation.v1.GetFiguresRequest.since:type_name -> google.protobuf.Timestamp
+	172, // 176: waystation.v1.GetFiguresResponse.points:type_name -> waystation.v1.FigurePoint
+	256, // 177: waystation.v1.GetFiguresResponse.now:type_name -> google.protobuf.Timestamp
+	256, // 178: waystation.v1.GetFiguresResponse.next_since:type_name -> google.protobuf.Timestamp
+	256, // 179: waystation.v1.FigurePoint.at:type_name -> google.protobuf.Timestamp
+	173, // 180: waystation.v1.FigurePoint.receipt_ms:type_name -> waystation.v1.Percentiles
+	173, // 181: waystation.v1.FigurePoint.wait_ms:type_name -> waystation.v1.Percentiles
+	199, // 182: waystation.v1.DescribeClusterResponse.nodes:type_name -> waystation.v1.Node
+	202, // 183: waystation.v1.DescribeClusterResponse.partitions:type_name -> waystation.v1.Partition
+	194, // 184: waystation.v1.DescribeClusterResponse.operations:type_name -> waystation.v1.Operation
+	193, // 185: waystation.v1.DescribeClusterResponse.events:type_name -> waystation.v1.Event
+	176, // 186: waystation.v1.DescribeClusterResponse.zones:type_name -> waystation.v1.Zone
+	178, // 187: waystation.v1.DescribeClusterResponse.zone_survival:type_name -> waystation.v1.ZoneSurvival
+	183, // 188: waystation.v1.DescribeClusterResponse.doubling:type_name -> waystation.v1.Doubling
+	177, // 189: waystation.v1.Zone.round_trips:type_name -> waystation.v1.RoundTrip
+	184, // 190: waystation.v1.Doubling.nodes:type_name -> waystation.v1.SplitProgress
+	187, // 191: waystation.v1.DoublePartitionsResponse.disks:type_name -> waystation.v1.SplitSpace
+	256, // 192: waystation.v1.Event.at:type_name -> google.protobuf.Timestamp
+	256, // 193: waystation.v1.Operation.at:type_name -> google.protobuf.Timestamp
+	201, // 194: waystation.v1.Node.addresses:type_name -> waystation.v1.Addresses
+	200, // 195: waystation.v1.Node.disk:type_name -> waystation.v1.NodeDisk
+	205, // 196: waystation.v1.VerifyClusterResponse.groups:type_name -> waystation.v1.VerifiedGroup
+	206, // 197: waystation.v1.VerifiedGroup.replicas:type_name -> waystation.v1.VerifiedReplica
+	211, // 198: waystation.v1.ExportGroupResponse.head:type_name -> waystation.v1.GroupHead
+	256, // 199: waystation.v1.RecordBackupRequest.started_at:type_name -> google.protobuf.Timestamp
+	214, // 200: waystation.v1.ListWorkersResponse.workers:type_name -> waystation.v1.Worker
+	252, // 201: waystation.v1.Worker.metadata:type_name -> waystation.v1.Worker.MetadataEntry
+	256, // 202: waystation.v1.Worker.since:type_name -> google.protobuf.Timestamp
+	256, // 203: waystation.v1.Worker.last_heard:type_name -> google.protobuf.Timestamp
+	217, // 204: waystation.v1.ListSlowPacketsResponse.packets:type_name -> waystation.v1.SlowPacket
+	256, // 205: waystation.v1.SlowPacket.settled_at:type_name -> google.protobuf.Timestamp
+	255, // 206: waystation.v1.Limits.burst:type_name -> google.protobuf.Duration
+	220, // 207: waystation.v1.Key.grant:type_name -> waystation.v1.Grant
+	218, // 208: waystation.v1.Key.limits:type_name -> waystation.v1.Limits
+	256, // 209: waystation.v1.Key.created_at:type_name -> google.protobuf.Timestamp
+	256, // 210: waystation.v1.Key.expires_at:type_name -> google.protobuf.Timestamp
+	256, // 211: waystation.v1.Key.revoked_at:type_name -> google.protobuf.Timestamp
+	256, // 212: waystation.v1.Key.last_used_at:type_name -> google.protobuf.Timestamp
+	256, // 213: waystation.v1.Key.previous_until:type_name -> google.protobuf.Timestamp
+	220, // 214: waystation.v1.CreateKeyRequest.grant:type_name -> waystation.v1.Grant
+	218, // 215: waystation.v1.CreateKeyRequest.limits:type_name -> waystation.v1.Limits
+	255, // 216: waystation.v1.CreateKeyRequest.expires:type_name -> google.protobuf.Duration
+	221, // 217: waystation.v1.CreateKeyResponse.key:type_name -> waystation.v1.Key
+	218, // 218: waystation.v1.UpdateKeyRequest.limits:type_name -> waystation.v1.Limits
+	255, // 219: waystation.v1.UpdateKeyRequest.expires:type_name -> google.protobuf.Duration
+	221, // 220: waystation.v1.UpdateKeyResponse.key:type_name -> waystation.v1.Key
+	255, // 221: waystation.v1.RotateKeyRequest.overlap:type_name -> google.protobuf.Duration
+	255, // 222: waystation.v1.RotateKeyRequest.expires:type_name -> google.protobuf.Duration
+	221, // 223: waystation.v1.RotateKeyResponse.key:type_name -> waystation.v1.Key
+	221, // 224: waystation.v1.RevokeKeyResponse.key:type_name -> waystation.v1.Key
+	221, // 225: waystation.v1.ListKeysResponse.keys:type_name -> waystation.v1.Key
+	256, // 226: waystation.v1.ConsoleSession.expires_at:type_name -> google.protobuf.Timestamp
+	256, // 227: waystation.v1.ConsoleSession.now:type_name -> google.protobuf.Timestamp
+	256, // 228: waystation.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	256, // 229: waystation.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	237, // 230: waystation.v1.ListAuditResponse.records:type_name -> waystation.v1.AuditRecord
+	256, // 231: waystation.v1.AuditRecord.at:type_name -> google.protobuf.Timestamp
+	256, // 232: waystation.v1.AuditRecord.first_at:type_name -> google.protobuf.Timestamp
+	3,   // 233: waystation.v1.CallSpec.needs:type_name -> waystation.v1.CallSpec.Permission
+	4,   // 234: waystation.v1.CallSpec.traits:type_name -> waystation.v1.CallSpec.Trait
+	239, // 235: waystation.v1.CallSpec.route:type_name -> waystation.v1.HttpRoute
+	5,   // 236: waystation.v1.HttpRoute.body:type_name -> waystation.v1.HttpRoute.Body
+	254, // 237: waystation.v1.HttpRoute.events:type_name -> waystation.v1.HttpRoute.Event
+	6,   // 238: waystation.v1.HttpRoute.answer:type_name -> waystation.v1.HttpRoute.Answer
+	253, // 239: waystation.v1.HttpRoute.headers:type_name -> waystation.v1.HttpRoute.Header
+	7,   // 240: waystation.v1.JsonField.shown:type_name -> waystation.v1.JsonField.Shown
+	8,   // 241: waystation.v1.JsonField.format:type_name -> waystation.v1.JsonField.Format
+	7,   // 242: waystation.v1.JsonKey.shown:type_name -> waystation.v1.JsonField.Shown
+	255, // 243: waystation.v1.GroupSettings.KindResultTtlEntry.value:type_name -> google.protobuf.Duration
+	257, // 244: waystation.v1.other_call:extendee -> google.protobuf.ServiceOptions
+	258, // 245: waystation.v1.call:extendee -> google.protobuf.MethodOptions
+	259, // 246: waystation.v1.json_key:extendee -> google.protobuf.MessageOptions
+	259, // 247: waystation.v1.json_ignores_null:extendee -> google.protobuf.MessageOptions
+	260, // 248: waystation.v1.json:extendee -> google.protobuf.FieldOptions
+	260, // 249: waystation.v1.setting:extendee -> google.protobuf.FieldOptions
+	238, // 250: waystation.v1.other_call:type_name -> waystation.v1.CallSpec
+	238, // 251: waystation.v1.call:type_name -> waystation.v1.CallSpec
+	241, // 252: waystation.v1.json_key:type_name -> waystation.v1.JsonKey
+	240, // 253: waystation.v1.json:type_name -> waystation.v1.JsonField
+	242, // 254: waystation.v1.setting:type_name -> waystation.v1.Setting
+	13,  // 255: waystation.v1.Waystation.Publish:input_type -> waystation.v1.PublishRequest
+	15,  // 256: waystation.v1.Waystation.PublishStream:input_type -> waystation.v1.PublishStreamRequest
+	21,  // 257: waystation.v1.Waystation.Work:input_type -> waystation.v1.WorkRequest
+	29,  // 258: waystation.v1.Waystation.Pull:input_type -> waystation.v1.PullRequest
+	31,  // 259: waystation.v1.Waystation.Settle:input_type -> waystation.v1.SettleRequest
+	33,  // 260: waystation.v1.Waystation.Renew:input_type -> waystation.v1.RenewRequest
+	35,  // 261: waystation.v1.Waystation.Call:input_type -> waystation.v1.CallRequest
+	37,  // 262: waystation.v1.Waystation.GetResult:input_type -> waystation.v1.GetResultRequest
+	40,  // 263: waystation.v1.Waystation.WriteOutput:input_type -> waystation.v1.WriteOutputRequest
+	42,  // 264: waystation.v1.Waystation.ReadOutput:input_type -> waystation.v1.ReadOutputRequest
+	47,  // 265: waystation.v1.Waystation.LookupPacket:input_type -> waystation.v1.LookupPacketRequest
+	61,  // 266: waystation.v1.Waystation.ReadPackets:input_type -> waystation.v1.ReadPacketsRequest
+	52,  // 267: waystation.v1.Waystation.ReadLane:input_type -> waystation.v1.ReadLaneRequest
+	55,  // 268: waystation.v1.Waystation.SearchRepositories:input_type -> waystation.v1.SearchRepositoriesRequest
+	58,  // 269: waystation.v1.Waystation.SearchPackets:input_type -> waystation.v1.SearchPacketsRequest
+	63,  // 270: waystation.v1.Waystation.OpenProducer:input_type -> waystation.v1.OpenProducerRequest
+	65,  // 271: waystation.v1.Waystation.GetRepository:input_type -> waystation.v1.GetRepositoryRequest
+	67,  // 272: waystation.v1.Waystation.ResolveRepository:input_type -> waystation.v1.ResolveRepositoryRequest
+	69,  // 273: waystation.v1.Waystation.UnparkRepository:input_type -> waystation.v1.UnparkRepositoryRequest
+	74,  // 274: waystation.v1.Waystation.ListDeadLetters:input_type -> waystation.v1.ListDeadLettersRequest
+	76,  // 275: waystation.v1.Waystation.CountDeadLetters:input_type -> waystation.v1.CountDeadLettersRequest
+	82,  // 276: waystation.v1.Waystation.RedriveDeadLetters:input_type -> waystation.v1.RedriveDeadLettersRequest
+	84,  // 277: waystation.v1.Waystation.DiscardDeadLetters:input_type -> waystation.v1.DiscardDeadLettersRequest
+	96,  // 278: waystation.v1.Waystation.CreateGroup:input_type -> waystation.v1.CreateGroupRequest
+	98,  // 279: waystation.v1.Waystation.UpdateGroup:input_type -> waystation.v1.UpdateGroupRequest
+	101, // 280: waystation.v1.Waystation.DeleteGroup:input_type -> waystation.v1.DeleteGroupRequest
+	103, // 281: waystation.v1.Waystation.ListGroups:input_type -> waystation.v1.ListGroupsRequest
+	105, // 282: waystation.v1.Waystation.ResolveGroup:input_type -> waystation.v1.ResolveGroupRequest
+	92,  // 283: waystation.v1.Waystation.GetGroupHistory:input_type -> waystation.v1.GetGroupHistoryRequest
+	109, // 284: waystation.v1.Waystation.GetGroupActivity:input_type -> waystation.v1.GetGroupActivityRequest
+	113, // 285: waystation.v1.Waystation.GetPosition:input_type -> waystation.v1.GetPositionRequest
+	107, // 286: waystation.v1.Waystation.PurgeGroup:input_type -> waystation.v1.PurgeGroupRequest
+	115, // 287: waystation.v1.Waystation.RetryNow:input_type -> waystation.v1.RetryNowRequest
+	117, // 288: waystation.v1.Waystation.PromoteRepository:input_type -> waystation.v1.PromoteRepositoryRequest
+	119, // 289: waystation.v1.Waystation.SeekGroup:input_type -> waystation.v1.SeekGroupRequest
+	121, // 290: waystation.v1.Waystation.ListRepositories:input_type -> waystation.v1.ListRepositoriesRequest
+	124, // 291: waystation.v1.Waystation.ListStuckRepositories:input_type -> waystation.v1.ListStuckRepositoriesRequest
+	127, // 292: waystation.v1.Waystation.CancelPacket:input_type -> waystation.v1.CancelPacketRequest
+	129, // 293: waystation.v1.Waystation.ErasePacket:input_type -> waystation.v1.ErasePacketRequest
+	133, // 294: waystation.v1.Waystation.CreateNamespace:input_type -> waystation.v1.CreateNamespaceRequest
+	135, // 295: waystation.v1.Waystation.UpdateNamespace:input_type -> waystation.v1.UpdateNamespaceRequest
+	137, // 296: waystation.v1.Waystation.DeleteNamespace:input_type -> waystation.v1.DeleteNamespaceRequest
+	139, // 297: waystation.v1.Waystation.GetNamespace:input_type -> waystation.v1.GetNamespaceRequest
+	141, // 298: waystation.v1.Waystation.ListNamespaces:input_type -> waystation.v1.ListNamespacesRequest
+	145, // 299: waystation.v1.Waystation.CreateSchedule:input_type -> waystation.v1.CreateScheduleRequest
+	147, // 300: waystation.v1.Waystation.UpdateSchedule:input_type -> waystation.v1.UpdateScheduleRequest
+	149, // 301: waystation.v1.Waystation.DeleteSchedule:input_type -> waystation.v1.DeleteScheduleRequest
+	151, // 302: waystation.v1.Waystation.ListSchedules:input_type -> waystation.v1.ListSchedulesRequest
+	155, // 303: waystation.v1.Waystation.CreateSharedLimit:input_type -> waystation.v1.CreateSharedLimitRequest
+	157, // 304: waystation.v1.Waystation.UpdateSharedLimit:input_type -> waystation.v1.UpdateSharedLimitRequest
+	159, // 305: waystation.v1.Waystation.DeleteSharedLimit:input_type -> waystation.v1.DeleteSharedLimitRequest
+	161, // 306: waystation.v1.Waystation.ListSharedLimits:input_type -> waystation.v1.ListSharedLimitsRequest
+	163, // 307: waystation.v1.Waystation.CheckSettings:input_type -> waystation.v1.CheckSettingsRequest
+	165, // 308: waystation.v1.Waystation.UpgradeCluster:input_type -> waystation.v1.UpgradeClusterRequest
+	212, // 309: waystation.v1.Waystation.ListWorkers:input_type -> waystation.v1.ListWorkersRequest
+	215, // 310: waystation.v1.Waystation.ListSlowPackets:input_type -> waystation.v1.ListSlowPacketsRequest
+	167, // 311: waystation.v1.Waystation.ListFindings:input_type -> waystation.v1.ListFindingsRequest
+	170, // 312: waystation.v1.Waystation.GetFigures:input_type -> waystation.v1.GetFiguresRequest
+	174, // 313: waystation.v1.Waystation.DescribeCluster:input_type -> waystation.v1.DescribeClusterRequest
+	195, // 314: waystation.v1.Waystation.DrainNode:input_type -> waystation.v1.DrainNodeRequest
+	197, // 315: waystation.v1.Waystation.RemoveNode:input_type -> waystation.v1.RemoveNodeRequest
+	179, // 316: waystation.v1.Waystation.PreferZones:input_type -> waystation.v1.PreferZonesRequest
+	181, // 317: waystation.v1.Waystation.DrainZone:input_type -> waystation.v1.DrainZoneRequest
+	185, // 318: waystation.v1.Waystation.DoublePartitions:input_type -> waystation.v1.DoublePartitionsRequest
+	188, // 319: waystation.v1.Waystation.StopDoubling:input_type -> waystation.v1.StopDoublingRequest
+	190, // 320: waystation.v1.Waystation.SetAutoDoubling:input_type -> waystation.v1.SetAutoDoublingRequest
+	203, // 321: waystation.v1.Waystation.VerifyCluster:input_type -> waystation.v1.VerifyClusterRequest
+	207, // 322: waystation.v1.Waystation.ExportGroup:input_type -> waystation.v1.ExportGroupRequest
+	209, // 323: waystation.v1.Waystation.RecordBackup:input_type -> waystation.v1.RecordBackupRequest
+	222, // 324: waystation.v1.Waystation.CreateKey:input_type -> waystation.v1.CreateKeyRequest
+	224, // 325: waystation.v1.Waystation.UpdateKey:input_type -> waystation.v1.UpdateKeyRequest
+	226, // 326: waystation.v1.Waystation.RotateKey:input_type -> waystation.v1.RotateKeyRequest
+	228, // 327: waystation.v1.Waystation.RevokeKey:input_type -> waystation.v1.RevokeKeyRequest
+	230, // 328: waystation.v1.Waystation.ListKeys:input_type -> waystation.v1.ListKeysRequest
+	233, // 329: waystation.v1.Waystation.RequireKeys:input_type -> waystation.v1.RequireKeysRequest
+	235, // 330: waystation.v1.Waystation.ListAudit:input_type -> waystation.v1.ListAuditRequest
+	14,  // 331: waystation.v1.Waystation.Publish:output_type -> waystation.v1.PublishResponse
+	16,  // 332: waystation.v1.Waystation.PublishStream:output_type -> waystation.v1.PublishStreamResponse
+	23,  // 333: waystation.v1.Waystation.Work:output_type -> waystation.v1.WorkResponse
+	30,  // 334: waystation.v1.Waystation.Pull:output_type -> waystation.v1.PullResponse
+	32,  // 335: waystation.v1.Waystation.Settle:output_type -> waystation.v1.SettleResponse
+	34,  // 336: waystation.v1.Waystation.Renew:output_type -> waystation.v1.RenewResponse
+	36,  // 337: waystation.v1.Waystation.Call:output_type -> waystation.v1.CallResponse
+	38,  // 338: waystation.v1.Waystation.GetResult:output_type -> waystation.v1.GetResultResponse
+	41,  // 339: waystation.v1.Waystation.WriteOutput:output_type -> waystation.v1.WriteOutputResponse
+	43,  // 340: waystation.v1.Waystation.ReadOutput:output_type -> waystation.v1.ReadOutputResponse
+	48,  // 341: waystation.v1.Waystation.LookupPacket:output_type -> waystation.v1.LookupPacketResponse
+	62,  // 342: waystation.v1.Waystation.ReadPackets:output_type -> waystation.v1.ReadPacketsResponse
+	53,  // 343: waystation.v1.Waystation.ReadLane:output_type -> waystation.v1.ReadLaneResponse
+	56,  // 344: waystation.v1.Waystation.SearchRepositories:output_type -> waystation.v1.SearchRepositoriesResponse
+	59,  // 345: waystation.v1.Waystation.SearchPackets:output_type -> waystation.v1.SearchPacketsResponse
+	64,  // 346: waystation.v1.Waystation.OpenProducer:output_type -> waystation.v1.OpenProducerResponse
+	66,  // 347: waystation.v1.Waystation.GetRepository:output_type -> waystation.v1.GetRepositoryResponse
+	68,  // 348: waystation.v1.Waystation.ResolveRepository:output_type -> waystation.v1.ResolveRepositoryResponse
+	70,  // 349: waystation.v1.Waystation.UnparkRepository:output_type -> waystation.v1.UnparkRepositoryResponse
+	75,  // 350: waystation.v1.Waystation.ListDeadLetters:output_type -> waystation.v1.ListDeadLettersResponse
+	77,  // 351: waystation.v1.Waystation.CountDeadLetters:output_type -> waystation.v1.CountDeadLettersResponse
+	83,  // 352: waystation.v1.Waystation.RedriveDeadLetters:output_type -> waystation.v1.RedriveDeadLettersResponse
+	85,  // 353: waystation.v1.Waystation.DiscardDeadLetters:output_type -> waystation.v1.DiscardDeadLettersResponse
+	97,  // 354: waystation.v1.Waystation.CreateGroup:output_type -> waystation.v1.CreateGroupResponse
+	99,  // 355: waystation.v1.Waystation.UpdateGroup:output_type -> waystation.v1.UpdateGroupResponse
+	102, // 356: waystation.v1.Waystation.DeleteGroup:output_type -> waystation.v1.DeleteGroupResponse
+	104, // 357: waystation.v1.Waystation.ListGroups:output_type -> waystation.v1.ListGroupsResponse
+	106, // 358: waystation.v1.Waystation.ResolveGroup:output_type -> waystation.v1.ResolveGroupResponse
+	93,  // 359: waystation.v1.Waystation.GetGroupHistory:output_type -> waystation.v1.GetGroupHistoryResponse
+	110, // 360: waystation.v1.Waystation.GetGroupActivity:output_type -> waystation.v1.GetGroupActivityResponse
+	114, // 361: waystation.v1.Waystation.GetPosition:output_type -> waystation.v1.GetPositionResponse
+	108, // 362: waystation.v1.Waystation.PurgeGroup:output_type -> waystation.v1.PurgeGroupResponse
+	116, // 363: waystation.v1.Waystation.RetryNow:output_type -> waystation.v1.RetryNowResponse
+	118, // 364: waystation.v1.Waystation.PromoteRepository:output_type -> waystation.v1.PromoteRepositoryResponse
+	120, // 365: waystation.v1.Waystation.SeekGroup:output_type -> waystation.v1.SeekGroupResponse
+	122, // 366: waystation.v1.Waystation.ListRepositories:output_type -> waystation.v1.ListRepositoriesResponse
+	125, // 367: waystation.v1.Waystation.ListStuckRepositories:output_type -> waystation.v1.ListStuckRepositoriesResponse
+	128, // 368: waystation.v1.Waystation.CancelPacket:output_type -> waystation.v1.CancelPacketResponse
+	130, // 369: waystation.v1.Waystation.ErasePacket:output_type -> waystation.v1.ErasePacketResponse
+	134, // 370: waystation.v1.Waystation.CreateNamespace:output_type -> waystation.v1.CreateNamespaceResponse
+	136, // 371: waystation.v1.Waystation.UpdateNamespace:output_type -> waystation.v1.UpdateNamespaceResponse
+	138, // 372: waystation.v1.Waystation.DeleteNamespace:output_type -> waystation.v1.DeleteNamespaceResponse
+	140, // 373: waystation.v1.Waystation.GetNamespace:output_type -> waystation.v1.GetNamespaceResponse
+	142, // 374: waystation.v1.Waystation.ListNamespaces:output_type -> waystation.v1.ListNamespacesResponse
+	146, // 375: waystation.v1.Waystation.CreateSchedule:output_type -> waystation.v1.CreateScheduleResponse
+	148, // 376: waystation.v1.Waystation.UpdateSchedule:output_type -> waystation.v1.UpdateScheduleResponse
+	150, // 377: waystation.v1.Waystation.DeleteSchedule:output_type -> waystation.v1.DeleteScheduleResponse
+	152, // 378: waystation.v1.Waystation.ListSchedules:output_type -> waystation.v1.ListSchedulesResponse
+	156, // 379: waystation.v1.Waystation.CreateSharedLimit:output_type -> waystation.v1.CreateSharedLimitResponse
+	158, // 380: waystation.v1.Waystation.UpdateSharedLimit:output_type -> waystation.v1.UpdateSharedLimitResponse
+	160, // 381: waystation.v1.Waystation.DeleteSharedLimit:output_type -> waystation.v1.DeleteSharedLimitResponse
+	162, // 382: waystation.v1.Waystation.ListSharedLimits:output_type -> waystation.v1.ListSharedLimitsResponse
+	164, // 383: waystation.v1.Waystation.CheckSettings:output_type -> waystation.v1.CheckSettingsResponse
+	166, // 384: waystation.v1.Waystation.UpgradeCluster:output_type -> waystation.v1.UpgradeClusterResponse
+	213, // 385: waystation.v1.Waystation.ListWorkers:output_type -> waystation.v1.ListWorkersResponse
+	216, // 386: waystation.v1.Waystation.ListSlowPackets:output_type -> waystation.v1.ListSlowPacketsResponse
+	168, // 387: waystation.v1.Waystation.ListFindings:output_type -> waystation.v1.ListFindingsResponse
+	171, // 388: waystation.v1.Waystation.GetFigures:output_type -> waystation.v1.GetFiguresResponse
+	175, // 389: waystation.v1.Waystation.DescribeCluster:output_type -> waystation.v1.DescribeClusterResponse
+	196, // 390: waystation.v1.Waystation.DrainNode:output_type -> waystation.v1.DrainNodeResponse
+	198, // 391: waystation.v1.Waystation.RemoveNode:output_type -> waystation.v1.RemoveNodeResponse
+	180, // 392: waystation.v1.Waystation.PreferZones:output_type -> waystation.v1.PreferZonesResponse
+	182, // 393: waystation.v1.Waystation.DrainZone:output_type -> waystation.v1.DrainZoneResponse
+	186, // 394: waystation.v1.Waystation.DoublePartitions:output_type -> waystation.v1.DoublePartitionsResponse
+	189, // 395: waystation.v1.Waystation.StopDoubling:output_type -> waystation.v1.StopDoublingResponse
+	191, // 396: waystation.v1.Waystation.SetAutoDoubling:output_type -> waystation.v1.SetAutoDoublingResponse
+	204, // 397: waystation.v1.Waystation.VerifyCluster:output_type -> waystation.v1.VerifyClusterResponse
+	208, // 398: waystation.v1.Waystation.ExportGroup:output_type -> waystation.v1.ExportGroupResponse
+	210, // 399: waystation.v1.Waystation.RecordBackup:output_type -> waystation.v1.RecordBackupResponse
+	223, // 400: waystation.v1.Waystation.CreateKey:output_type -> waystation.v1.CreateKeyResponse
+	225, // 401: waystation.v1.Waystation.UpdateKey:output_type -> waystation.v1.UpdateKeyResponse
+	227, // 402: waystation.v1.Waystation.RotateKey:output_type -> waystation.v1.RotateKeyResponse
+	229, // 403: waystation.v1.Waystation.RevokeKey:output_type -> waystation.v1.RevokeKeyResponse
+	231, // 404: waystation.v1.Waystation.ListKeys:output_type -> waystation.v1.ListKeysResponse
+	234, // 405: waystation.v1.Waystation.RequireKeys:output_type -> waystation.v1.RequireKeysResponse
+	236, // 406: waystation.v1.Waystation.ListAudit:output_type -> waystation.v1.ListAuditResponse
+	331, // [331:407] is the sub-list for method output_type
+	255, // [255:331] is the sub-list for method input_type
+	250, // [250:255] is the sub-list for extension type_name
+	244, // [244:250] is the sub-list for extension extendee
+	0,   // [0:244] is the sub-list for field type_name
 }
 
 func init() { file_waystation_v1_waystation_proto_init() }
@@ -21112,33 +21343,34 @@ func file_waystation_v1_waystation_proto_init() {
 	}
 	file_waystation_v1_waystation_proto_msgTypes[1].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[16].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[18].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[30].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[77].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[80].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[85].OneofWrappers = []any{}
 	file_waystation_v1_waystation_proto_msgTypes[95].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[120].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[142].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[152].OneofWrappers = []any{
+	file_waystation_v1_waystation_proto_msgTypes[122].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[144].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[154].OneofWrappers = []any{
 		(*CheckSettingsRequest_Group)(nil),
 		(*CheckSettingsRequest_Namespace)(nil),
 		(*CheckSettingsRequest_Schedule)(nil),
 		(*CheckSettingsRequest_SharedLimit)(nil),
 	}
-	file_waystation_v1_waystation_proto_msgTypes[161].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[172].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[176].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[188].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[206].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[207].OneofWrappers = []any{}
-	file_waystation_v1_waystation_proto_msgTypes[231].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[163].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[174].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[178].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[190].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[208].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[209].OneofWrappers = []any{}
+	file_waystation_v1_waystation_proto_msgTypes[233].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_v1_waystation_proto_rawDesc), len(file_waystation_v1_waystation_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   243,
+			NumMessages:   246,
 			NumExtensions: 6,
 			NumServices:   1,
 		},

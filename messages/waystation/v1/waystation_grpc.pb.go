@@ -49,6 +49,7 @@ const (
 	Waystation_UpdateGroup_FullMethodName           = "/waystation.v1.Waystation/UpdateGroup"
 	Waystation_DeleteGroup_FullMethodName           = "/waystation.v1.Waystation/DeleteGroup"
 	Waystation_ListGroups_FullMethodName            = "/waystation.v1.Waystation/ListGroups"
+	Waystation_ResolveGroup_FullMethodName          = "/waystation.v1.Waystation/ResolveGroup"
 	Waystation_GetGroupHistory_FullMethodName       = "/waystation.v1.Waystation/GetGroupHistory"
 	Waystation_GetGroupActivity_FullMethodName      = "/waystation.v1.Waystation/GetGroupActivity"
 	Waystation_GetPosition_FullMethodName           = "/waystation.v1.Waystation/GetPosition"
@@ -189,6 +190,9 @@ type WaystationClient interface {
 	// ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it returns one page.
 	// A page includes each group's counts and flow, which may be a few seconds old.
 	ListGroups(ctx context.Context, in *ListGroupsRequest, opts ...grpc.CallOption) (*ListGroupsResponse, error)
+	// ResolveGroup returns a group's settings from the node's own copy, which may be a moment old. It is cheap enough for
+	// every request of an adapter. A key may call it for a group that it works for, or to whose repositories it may publish.
+	ResolveGroup(ctx context.Context, in *ResolveGroupRequest, opts ...grpc.CallOption) (*ResolveGroupResponse, error)
 	// GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast of its demand.
 	GetGroupHistory(ctx context.Context, in *GetGroupHistoryRequest, opts ...grpc.CallOption) (*GetGroupHistoryResponse, error)
 	// GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and wait most.
@@ -589,6 +593,16 @@ func (c *waystationClient) ListGroups(ctx context.Context, in *ListGroupsRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListGroupsResponse)
 	err := c.cc.Invoke(ctx, Waystation_ListGroups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waystationClient) ResolveGroup(ctx context.Context, in *ResolveGroupRequest, opts ...grpc.CallOption) (*ResolveGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveGroupResponse)
+	err := c.cc.Invoke(ctx, Waystation_ResolveGroup_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1174,6 +1188,9 @@ type WaystationServer interface {
 	// ListGroups returns all groups, sorted by name. If `by`, `contains`, `limit` or `offset` is set, it returns one page.
 	// A page includes each group's counts and flow, which may be a few seconds old.
 	ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error)
+	// ResolveGroup returns a group's settings from the node's own copy, which may be a moment old. It is cheap enough for
+	// every request of an adapter. A key may call it for a group that it works for, or to whose repositories it may publish.
+	ResolveGroup(context.Context, *ResolveGroupRequest) (*ResolveGroupResponse, error)
 	// GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast of its demand.
 	GetGroupHistory(context.Context, *GetGroupHistoryRequest) (*GetGroupHistoryResponse, error)
 	// GetGroupActivity returns the packets that a group's workers hold now, and the tenants that use and wait most.
@@ -1384,6 +1401,9 @@ func (UnimplementedWaystationServer) DeleteGroup(context.Context, *DeleteGroupRe
 }
 func (UnimplementedWaystationServer) ListGroups(context.Context, *ListGroupsRequest) (*ListGroupsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListGroups not implemented")
+}
+func (UnimplementedWaystationServer) ResolveGroup(context.Context, *ResolveGroupRequest) (*ResolveGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveGroup not implemented")
 }
 func (UnimplementedWaystationServer) GetGroupHistory(context.Context, *GetGroupHistoryRequest) (*GetGroupHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetGroupHistory not implemented")
@@ -2010,6 +2030,24 @@ func _Waystation_ListGroups_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(WaystationServer).ListGroups(ctx, req.(*ListGroupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waystation_ResolveGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaystationServer).ResolveGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waystation_ResolveGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaystationServer).ResolveGroup(ctx, req.(*ResolveGroupRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2977,6 +3015,10 @@ var Waystation_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListGroups",
 			Handler:    _Waystation_ListGroups_Handler,
+		},
+		{
+			MethodName: "ResolveGroup",
+			Handler:    _Waystation_ResolveGroup_Handler,
 		},
 		{
 			MethodName: "GetGroupHistory",

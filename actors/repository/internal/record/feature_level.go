@@ -31,4 +31,7 @@ const (
 	LevelTenants = 15
 	// LevelSplits allows a partition to be sealed and split.
 	LevelSplits = 16
+	// LevelQueues allows settling in any order or late, renewals with a length, ids with a window, repositories that are forgotten,
+	// unlimited attempts, expiry without dead letters, and labels.
+	LevelQueues = 17
 )

@@ -36,6 +36,7 @@ type GroupConfig struct {
 	Quota
 	Fairness
 	MoreLimits
+	Queue
 }
 
 // DefaultGroupConfig returns the documented default settings of a group.
@@ -56,7 +57,7 @@ func (c *GroupConfig) Append(b []byte) []byte {
 	}
 	b = append(b, byte(c.Start), byte(c.OrderPolicy))
 	b = c.appendFilterAndPause(c.appendStart(c.appendDispatch(c.appendTTLs(b))))
-	return c.appendVariant(c.appendTenantLimits(c.appendMoreLimits(c.appendFairness(c.appendQuota(c.appendNewest(b))))))
+	return c.appendVariant(c.appendQueue(c.appendTenantLimits(c.appendMoreLimits(c.appendFairness(c.appendQuota(c.appendNewest(b)))))))
 }
 
 // Decode reads what Append wrote.
@@ -76,6 +77,7 @@ func (c *GroupConfig) Decode(b []byte) error {
 	c.decodeFairness(&d)
 	c.decodeMoreLimits(&d)
 	c.decodeTenantLimits(&d)
+	c.decodeQueue(&d)
 	if err := cmp.Or(c.decodeVariant(&d), d.Err()); err != nil {
 		return fmt.Errorf("decode group settings: %w", err)
 	}

@@ -54,6 +54,13 @@ class LookupPacketResponse(TypedDict):
     depth: NotRequired[int]
     """Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
     Settlement.next, it is the settled packet's depth plus 1."""
+    id_window: NotRequired[float]
+    """IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+    acceptance. It replaces the dedup window, and the id does not last longer while the packet waits."""
+    forget_idle: NotRequired[bool]
+    """If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+    packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+    at 1 and may have gaps."""
     accepted_at: NotRequired[datetime]
     groups: list[PacketState]
     unordered_repo_id: NotRequired[str]
@@ -166,6 +173,13 @@ class StoredPacket(TypedDict):
     depth: NotRequired[int]
     """Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
     Settlement.next, it is the settled packet's depth plus 1."""
+    id_window: NotRequired[float]
+    """IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+    acceptance. It replaces the dedup window, and the id does not last longer while the packet waits."""
+    forget_idle: NotRequired[bool]
+    """If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+    packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+    at 1 and may have gaps."""
     accepted_at: datetime
 
 
@@ -448,7 +462,7 @@ class CreateGroupResponse(TypedDict):
     """Start selects the group's first packets among those stored: earliest, latest, or those accepted at or
     after a time (RFC 3339). It cannot be changed later."""
     max_attempts: int
-    """MaxAttempts is the number of failures after which a packet becomes a dead letter."""
+    """MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit."""
     backoff_base: float
     """BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
     backoff_max."""
@@ -547,6 +561,15 @@ class CreateGroupResponse(TypedDict):
     limit: NotRequired[str]
     """Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
     none."""
+    on_expiry: NotRequired[str]
+    """OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+    no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention."""
+    late_done: NotRequired[bool]
+    """If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+    unsettled. A worker that holds the packet by then loses its lease."""
+    labels: NotRequired[dict[str, str]]
+    """Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and 64
+    KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -658,7 +681,7 @@ class UpdateGroupResponse(TypedDict):
     """Start selects the group's first packets among those stored: earliest, latest, or those accepted at or
     after a time (RFC 3339). It cannot be changed later."""
     max_attempts: int
-    """MaxAttempts is the number of failures after which a packet becomes a dead letter."""
+    """MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit."""
     backoff_base: float
     """BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
     backoff_max."""
@@ -757,6 +780,15 @@ class UpdateGroupResponse(TypedDict):
     limit: NotRequired[str]
     """Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
     none."""
+    on_expiry: NotRequired[str]
+    """OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+    no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention."""
+    late_done: NotRequired[bool]
+    """If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+    unsettled. A worker that holds the packet by then loses its lease."""
+    labels: NotRequired[dict[str, str]]
+    """Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and 64
+    KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -800,7 +832,7 @@ class Group(TypedDict):
     """Start selects the group's first packets among those stored: earliest, latest, or those accepted at or
     after a time (RFC 3339). It cannot be changed later."""
     max_attempts: int
-    """MaxAttempts is the number of failures after which a packet becomes a dead letter."""
+    """MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit."""
     backoff_base: float
     """BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
     backoff_max."""
@@ -899,6 +931,138 @@ class Group(TypedDict):
     limit: NotRequired[str]
     """Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
     none."""
+    on_expiry: NotRequired[str]
+    """OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+    no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention."""
+    late_done: NotRequired[bool]
+    """If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+    unsettled. A worker that holds the packet by then loses its lease."""
+    labels: NotRequired[dict[str, str]]
+    """Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and 64
+    KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
+    counts: NotRequired[GroupCounts]
+    """Counts is set by ListGroups, if requested."""
+    flow: NotRequired[GroupFlow]
+    """Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested."""
+
+
+class ResolveGroupResponse(TypedDict):
+    """An object of the API."""
+    name: str
+    version: int
+    """Version starts at 1 and grows with each change of the settings."""
+    start: str
+    """Start selects the group's first packets among those stored: earliest, latest, or those accepted at or
+    after a time (RFC 3339). It cannot be changed later."""
+    max_attempts: int
+    """MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit."""
+    backoff_base: float
+    """BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
+    backoff_max."""
+    backoff_max: float
+    lease: float
+    """Lease is how long a worker may hold a repository without a renewal."""
+    max_batch: int
+    """MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+    grow beyond it."""
+    order_policy: str
+    """OrderPolicy is the effect of a dead letter on the later packets of its repository."""
+    strategy: str
+    """Strategy chooses which waiting worker gets a repository's packets."""
+    time_to_live: float
+    """TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+    the time when a packet may first be delivered. Expired packets become dead letters of this group."""
+    rate_limit: NotRequired[int]
+    """RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+    Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+    fields, and "50/m,1000/d" also sets more_rate_limits."""
+    worker_rate: NotRequired[int]
+    """WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
+    slows down or fails gets fewer packets."""
+    worker_rate_min: NotRequired[int]
+    """WorkerRateMin is the lowest rate that such a worker is reduced to: at most worker_rate. 0 means 30, or
+    worker_rate if that is lower."""
+    result_ttl: float
+    """ResultTtl is how long results are kept after the settlement."""
+    kind_result_ttl: NotRequired[dict[str, float]]
+    """KindResultTtl overrides result_ttl for up to 64 kinds of packets. A duration of 0 removes the override.
+    Kinds that are not in the map stay unchanged."""
+    variant: NotRequired[str]
+    """Variant names the workers that get a share of the group's repositories. An empty string removes the
+    variant. While none of its workers is connected, the other workers get all repositories."""
+    variant_share: NotRequired[str]
+    """VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+    Repositories are chosen by name, so raising the share only adds repositories."""
+    variant_match: NotRequired[str]
+    """VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
+    this metadata. Empty matches nothing."""
+    variant_max_failures: NotRequired[str]
+    """VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+    are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant."""
+    variant_stopped: NotRequired[str]
+    """VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
+    one of the variant's settings restarts the variant."""
+    repos: NotRequired[list[str]]
+    """Repos selects the repositories that the group takes, and kinds the kinds of packets. A pattern is an
+    exact name, or a prefix that ends in *. One that starts with ! excludes. Without a pattern that includes,
+    everything is included. Neither can be changed later."""
+    kinds: NotRequired[list[str]]
+    paused: NotRequired[bool]
+    """Paused stops new leases. Packets go on arriving for the group, and open leases can be settled."""
+    newest_by: NotRequired[str]
+    """NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its repository
+    has the same value. If this setting is empty, every packet is delivered."""
+    debounce: NotRequired[float]
+    """Debounce delays a packet until no later packet with the same newest_by value has arrived for this long."""
+    debounce_max: NotRequired[float]
+    """DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+    limit."""
+    stop_superseded: NotRequired[bool]
+    """If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+    attempt is charged."""
+    rate_period: NotRequired[float]
+    """RatePeriod is the window of rate_limit, from a second to a day. 0 means a second."""
+    budget: NotRequired[int]
+    """Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+    limit. It is set like rate_limit."""
+    budget_period: NotRequired[float]
+    """BudgetPeriod is the period of the budget. It takes the same values as rate_period."""
+    max_in_flight: NotRequired[int]
+    """MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit."""
+    fair_by: NotRequired[str]
+    """FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting packets
+    get equal shares of the deliveries. If this setting is empty, repositories take turns."""
+    tenant_weight: NotRequired[dict[str, int]]
+    """TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+    removes a tenant from the list. Tenants that are not in the map stay unchanged."""
+    tenant_max_in_flight: NotRequired[dict[str, str]]
+    """TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+    for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+    the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key "*"."""
+    tenant_rate_limit: NotRequired[dict[str, str]]
+    """TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows, as
+    in "100/h,1000/d". The map is used like tenant_max_in_flight."""
+    tenant_budget: NotRequired[dict[str, str]]
+    """TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+    tenant_rate_limit."""
+    more_rate_limits: NotRequired[str]
+    """MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+    sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+    period."""
+    more_budgets: NotRequired[str]
+    """MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits."""
+    limit: NotRequired[str]
+    """Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+    none."""
+    on_expiry: NotRequired[str]
+    """OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+    no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention."""
+    late_done: NotRequired[bool]
+    """If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+    unsettled. A worker that holds the packet by then loses its lease."""
+    labels: NotRequired[dict[str, str]]
+    """Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and 64
+    KiB. The value "" removes a label. Labels that are not in the map stay unchanged."""
     counts: NotRequired[GroupCounts]
     """Counts is set by ListGroups, if requested."""
     flow: NotRequired[GroupFlow]
@@ -1360,6 +1524,13 @@ class CodePacketInput(TypedDict):
     depth: NotRequired[int]
     """Depth is set by the relay. It is 0 for a packet that a sender published. For a packet from
     Settlement.next, it is the settled packet's depth plus 1."""
+    id_window: NotRequired[float | str]
+    """IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+    acceptance. It replaces the dedup window, and the id does not last longer while the packet waits."""
+    forget_idle: NotRequired[bool]
+    """If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+    packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+    at 1 and may have gaps."""
     text: NotRequired[str]
     """Text replaces content with plain text."""
 
@@ -1933,6 +2104,8 @@ class CreateKeyResponse(TypedDict):
     webhook: NotRequired[str]
     """Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks. Such
     a key publishes to one repository."""
+    sqs: NotRequired[bool]
+    """If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it."""
     limits: NotRequired[Limits]
     created_at: datetime
     created_by: NotRequired[str]
@@ -1946,6 +2119,8 @@ class CreateKeyResponse(TypedDict):
     """Secret is empty if the request had one."""
     unconfirmed: list[str]
     """Unconfirmed names the nodes that have not confirmed the change."""
+    access_key_id: NotRequired[str]
+    """AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once."""
 
 
 class UpdateKeyResponse(TypedDict):
@@ -1964,6 +2139,8 @@ class UpdateKeyResponse(TypedDict):
     webhook: NotRequired[str]
     """Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks. Such
     a key publishes to one repository."""
+    sqs: NotRequired[bool]
+    """If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it."""
     limits: NotRequired[Limits]
     created_at: datetime
     created_by: NotRequired[str]
@@ -1992,6 +2169,8 @@ class RotateKeyResponse(TypedDict):
     webhook: NotRequired[str]
     """Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks. Such
     a key publishes to one repository."""
+    sqs: NotRequired[bool]
+    """If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it."""
     limits: NotRequired[Limits]
     created_at: datetime
     created_by: NotRequired[str]
@@ -2003,6 +2182,8 @@ class RotateKeyResponse(TypedDict):
     """PreviousUntil is set while the secret from before a rotation is still valid."""
     secret: NotRequired[str]
     unconfirmed: list[str]
+    access_key_id: NotRequired[str]
+    """AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once."""
 
 
 class RevokeKeyResponse(TypedDict):
@@ -2021,6 +2202,8 @@ class RevokeKeyResponse(TypedDict):
     webhook: NotRequired[str]
     """Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks. Such
     a key publishes to one repository."""
+    sqs: NotRequired[bool]
+    """If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it."""
     limits: NotRequired[Limits]
     created_at: datetime
     created_by: NotRequired[str]
@@ -2057,6 +2240,8 @@ class Key(TypedDict):
     webhook: NotRequired[str]
     """Webhook is github, gitlab, stripe or standard for a key whose secret signs that provider's webhooks. Such
     a key publishes to one repository."""
+    sqs: NotRequired[bool]
+    """If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it."""
     limits: NotRequired[Limits]
     created_at: datetime
     created_by: NotRequired[str]
@@ -2391,12 +2576,16 @@ class Admin:
         more_rate_limits: str | None = None,
         more_budgets: str | None = None,
         limit: str | None = None,
+        on_expiry: str | None = None,
+        late_done: bool | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
         start: Start selects the group's first packets among those stored: earliest, latest, or those
             accepted at or after a time (RFC 3339). It cannot be changed later.
-        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter.
+        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter; 0
+            means no limit.
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
@@ -2467,8 +2656,15 @@ class Admin:
             more_rate_limits.
         limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
             string means none.
+        on_expiry: OnExpiry says what happens to a packet whose time to live or retention has ended. With
+            delete, it leaves no dead letter, and the group's time_to_live also applies if it is longer than
+            the cluster's retention.
+        late_done: If late_done is true, DONE is accepted even after its lease has ended, as long as the
+            packet is unsettled. A worker that holds the packet by then loses its lease.
+        labels: Labels are notes about the group, which the relay stores and does not interpret: at most
+            128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, self._send(request))
 
     def update_group(
@@ -2512,13 +2708,17 @@ class Admin:
         more_rate_limits: str | None = None,
         more_budgets: str | None = None,
         limit: str | None = None,
+        on_expiry: str | None = None,
+        late_done: bool | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
 
         start: Start selects the group's first packets among those stored: earliest, latest, or those
             accepted at or after a time (RFC 3339). It cannot be changed later.
-        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter.
+        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter; 0
+            means no limit.
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
@@ -2589,8 +2789,15 @@ class Admin:
             more_rate_limits.
         limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
             string means none.
+        on_expiry: OnExpiry says what happens to a packet whose time to live or retention has ended. With
+            delete, it leaves no dead letter, and the group's time_to_live also applies if it is longer than
+            the cluster's retention.
+        late_done: If late_done is true, DONE is accepted even after its lease has ended, as long as the
+            packet is unsettled. A worker that holds the packet by then loses its lease.
+        labels: Labels are notes about the group, which the relay stores and does not interpret: at most
+            128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, self._send(request))
 
     def pause_group(
@@ -2655,6 +2862,17 @@ class Admin:
         """
         request = Request("GET", "/v1/groups/{}", (group,), {}, None, "GetGroupRequest", "Group", True, False)
         return cast(Group, self._send(request))
+
+    def resolve_group(
+        self,
+        group: str,
+    ) -> ResolveGroupResponse:
+        """ResolveGroup returns a group's settings from the node's own copy, which may be a moment old. It is
+        cheap enough for every request of an adapter. A key may call it for a group that it works for, or to
+        whose repositories it may publish.
+        """
+        request = Request("GET", "/v1/groups/{}/settings", (group,), {}, None, "ResolveGroupRequest", "ResolveGroupResponse", True, False)
+        return cast(ResolveGroupResponse, self._send(request))
 
     def get_group_history(
         self,
@@ -3235,6 +3453,7 @@ class Admin:
         repos: Sequence[str] | None = None,
         groups: Sequence[str] | None = None,
         webhook: str | None = None,
+        sqs: bool | None = None,
         limits: LimitsInput | None = None,
         expires: float | str | None = None,
         webhook_secret: str | None = None,
@@ -3249,13 +3468,15 @@ class Admin:
         groups: Groups names the groups for work, with the same kind of patterns. Work requires it.
         webhook: Webhook is github, gitlab, stripe or standard for a key whose secret signs that
             provider's webhooks. Such a key publishes to one repository.
+        sqs: If `sqs` is true, the key also has an access key id, so that clients of SQS can sign
+            requests with it.
         expires: Expires is the key's lifetime. 0 means that it never expires.
         webhook_secret: WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one
             is generated.
         cluster: If `cluster` is true, the request applies to the cluster-wide keys instead of the keys
             of the call's namespace. Cluster-wide keys may have the permissions admin, monitor and read.
         """
-        request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
+        request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "sqs": sqs, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
         return cast(CreateKeyResponse, self._send(request))
 
     def update_key(
@@ -3633,12 +3854,16 @@ class AsyncAdmin:
         more_rate_limits: str | None = None,
         more_budgets: str | None = None,
         limit: str | None = None,
+        on_expiry: str | None = None,
+        late_done: bool | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> CreateGroupResponse:
         """CreateGroup creates a consumer group. Its cost does not depend on the number of repositories.
 
         start: Start selects the group's first packets among those stored: earliest, latest, or those
             accepted at or after a time (RFC 3339). It cannot be changed later.
-        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter.
+        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter; 0
+            means no limit.
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
@@ -3709,8 +3934,15 @@ class AsyncAdmin:
             more_rate_limits.
         limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
             string means none.
+        on_expiry: OnExpiry says what happens to a packet whose time to live or retention has ended. With
+            delete, it leaves no dead letter, and the group's time_to_live also applies if it is longer than
+            the cluster's retention.
+        late_done: If late_done is true, DONE is accepted even after its lease has ended, as long as the
+            packet is unsettled. A worker that holds the packet by then loses its lease.
+        labels: Labels are notes about the group, which the relay stores and does not interpret: at most
+            128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
         """
-        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "CreateGroupRequest", "CreateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups", (), {}, {"name": name, "start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "CreateGroupRequest", "CreateGroupResponse", False, False)
         return cast(CreateGroupResponse, await self._send(request))
 
     async def update_group(
@@ -3754,13 +3986,17 @@ class AsyncAdmin:
         more_rate_limits: str | None = None,
         more_budgets: str | None = None,
         limit: str | None = None,
+        on_expiry: str | None = None,
+        late_done: bool | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> UpdateGroupResponse:
         """UpdateGroup changes the settings that are present in the request. It returns once every partition has
         applied them.
 
         start: Start selects the group's first packets among those stored: earliest, latest, or those
             accepted at or after a time (RFC 3339). It cannot be changed later.
-        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter.
+        max_attempts: MaxAttempts is the number of failures after which a packet becomes a dead letter; 0
+            means no limit.
         backoff_base: BackoffBase is the delay after the first failure. The delay doubles with each
             further failure, up to backoff_max.
         lease: Lease is how long a worker may hold a repository without a renewal.
@@ -3831,8 +4067,15 @@ class AsyncAdmin:
             more_rate_limits.
         limit: Limit names a shared limit, which applies in addition to the group's own limits. An empty
             string means none.
+        on_expiry: OnExpiry says what happens to a packet whose time to live or retention has ended. With
+            delete, it leaves no dead letter, and the group's time_to_live also applies if it is longer than
+            the cluster's retention.
+        late_done: If late_done is true, DONE is accepted even after its lease has ended, as long as the
+            packet is unsettled. A worker that holds the packet by then loses its lease.
+        labels: Labels are notes about the group, which the relay stores and does not interpret: at most
+            128 pairs and 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
         """
-        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
+        request = Request("POST", "/v1/groups/{}", (group,), {}, {"start": start, "max_attempts": max_attempts, "backoff_base": backoff_base, "backoff_max": backoff_max, "lease": lease, "max_batch": max_batch, "order_policy": order_policy, "time_to_live": time_to_live, "strategy": strategy, "rate_limit": rate_limit, "worker_rate": worker_rate, "worker_rate_min": worker_rate_min, "result_ttl": result_ttl, "kind_result_ttl": kind_result_ttl, "variant": variant, "variant_share": variant_share, "variant_match": variant_match, "variant_max_failures": variant_max_failures, "repos": repos, "kinds": kinds, "paused": paused, "newest_by": newest_by, "debounce": debounce, "debounce_max": debounce_max, "stop_superseded": stop_superseded, "rate_period": rate_period, "budget": budget, "budget_period": budget_period, "max_in_flight": max_in_flight, "fair_by": fair_by, "tenant_weight": tenant_weight, "tenant_max_in_flight": tenant_max_in_flight, "tenant_rate_limit": tenant_rate_limit, "tenant_budget": tenant_budget, "more_rate_limits": more_rate_limits, "more_budgets": more_budgets, "limit": limit, "on_expiry": on_expiry, "late_done": late_done, "labels": labels}, "UpdateGroupRequest", "UpdateGroupResponse", False, False)
         return cast(UpdateGroupResponse, await self._send(request))
 
     async def pause_group(
@@ -3897,6 +4140,17 @@ class AsyncAdmin:
         """
         request = Request("GET", "/v1/groups/{}", (group,), {}, None, "GetGroupRequest", "Group", True, False)
         return cast(Group, await self._send(request))
+
+    async def resolve_group(
+        self,
+        group: str,
+    ) -> ResolveGroupResponse:
+        """ResolveGroup returns a group's settings from the node's own copy, which may be a moment old. It is
+        cheap enough for every request of an adapter. A key may call it for a group that it works for, or to
+        whose repositories it may publish.
+        """
+        request = Request("GET", "/v1/groups/{}/settings", (group,), {}, None, "ResolveGroupRequest", "ResolveGroupResponse", True, False)
+        return cast(ResolveGroupResponse, await self._send(request))
 
     async def get_group_history(
         self,
@@ -4477,6 +4731,7 @@ class AsyncAdmin:
         repos: Sequence[str] | None = None,
         groups: Sequence[str] | None = None,
         webhook: str | None = None,
+        sqs: bool | None = None,
         limits: LimitsInput | None = None,
         expires: float | str | None = None,
         webhook_secret: str | None = None,
@@ -4491,13 +4746,15 @@ class AsyncAdmin:
         groups: Groups names the groups for work, with the same kind of patterns. Work requires it.
         webhook: Webhook is github, gitlab, stripe or standard for a key whose secret signs that
             provider's webhooks. Such a key publishes to one repository.
+        sqs: If `sqs` is true, the key also has an access key id, so that clients of SQS can sign
+            requests with it.
         expires: Expires is the key's lifetime. 0 means that it never expires.
         webhook_secret: WebhookSecret is the provider's secret, for a webhook's key. If it is empty, one
             is generated.
         cluster: If `cluster` is true, the request applies to the cluster-wide keys instead of the keys
             of the call's namespace. Cluster-wide keys may have the permissions admin, monitor and read.
         """
-        request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
+        request = Request("POST", "/v1/keys", (), {"cluster": cluster}, {"name": name, "allow": allow, "repos": repos, "groups": groups, "webhook": webhook, "sqs": sqs, "limits": limits, "expires": expires, "webhook_secret": webhook_secret}, "CreateKeyRequest", "CreateKeyResponse", False, False)
         return cast(CreateKeyResponse, await self._send(request))
 
     async def update_key(
@@ -4584,13 +4841,13 @@ class AsyncAdmin:
 
 
 _SHAPES: Shapes = {
-    "LookupPacketResponse": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "accepted_at": "time", "groups": "PacketState", "preview": "ContentPreview"},
+    "LookupPacketResponse": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "accepted_at": "time", "groups": "PacketState", "preview": "ContentPreview"},
     "Position": {"epoch": "int64", "sequence": "int64"},
     "PacketState": {"result": "bytes", "superseded_by": "int64", "failures": "Failure"},
     "Failure": {"at": "time"},
     "ContentPreview": {"data": "bytes"},
     "ReadPacketsResponse": {"packets": "StoredPacket", "head": "int64"},
-    "StoredPacket": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "accepted_at": "time"},
+    "StoredPacket": {"sequence": "int64", "content": "bytes", "metadata": "{}", "position": "Position", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration", "accepted_at": "time"},
     "ReadLaneResponse": {"packets": "LanePacket", "head": "int64", "next": "int64", "now": "time", "earlier": "int64", "later": "int64"},
     "LanePacket": {"sequence": "int64", "accepted_at": "time", "until": "time", "successor": "int64", "first_sequence": "int64"},
     "SearchRepositoriesResponse": {"repos": "RepositoryMatch"},
@@ -4608,14 +4865,15 @@ _SHAPES: Shapes = {
     "RedriveDeadLettersResponse": {"redriven": "int64"},
     "DeadLetterRefInput": {"sequence": "int64"},
     "DiscardDeadLettersResponse": {"discarded": "int64"},
-    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "CreateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GroupCounts": {"waiting": "int64", "in_flight": "int64", "delayed": "int64", "dead": "int64", "oldest_accepted_at": "time", "held_until": "time", "debounced": "int64", "backing_off": "int64"},
     "GroupFlow": {"catch_up": "duration", "rates": "GroupRates", "rate_used": "int64", "budget_used": "int64", "variants": "VariantFlow"},
     "VariantFlow": {"rates": "VariantFlowGroupRates"},
-    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
+    "UpdateGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow", "resumed": "Resumed"},
     "Resumed": {"held_until": "time"},
     "ListGroupsResponse": {"groups": "Group"},
-    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "Group": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
+    "ResolveGroupResponse": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}", "counts": "GroupCounts", "flow": "GroupFlow"},
     "GetGroupHistoryResponse": {"group": "Group", "minutes": "GroupMinute", "forecast": "ForecastMinute"},
     "GroupMinute": {"at": "time"},
     "ForecastMinute": {"at": "time"},
@@ -4642,7 +4900,7 @@ _SHAPES: Shapes = {
     "Namespace": {"retention": "duration", "dedup_window": "duration", "max_packet_bytes": "int64", "backlog_packets": "int64", "backlog_bytes": "int64", "disk_bytes": "int64", "keep": "duration", "limits": "Limits"},
     "CreateScheduleResponse": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
     "ScheduleDefinitionCodePacket": {"content": "bytes", "metadata": "{}", "time_to_live": "duration"},
-    "CodePacketInput": {"content": "bytes", "metadata": "{}", "position": "PositionInput", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time"},
+    "CodePacketInput": {"content": "bytes", "metadata": "{}", "position": "PositionInput", "time_to_live": "duration", "deliver_after": "duration", "created_at": "time", "id_window": "duration"},
     "PositionInput": {"epoch": "int64", "sequence": "int64"},
     "UpdateScheduleResponse": {"packet": "ScheduleDefinitionCodePacket", "last_at": "time", "next_at": "time"},
     "ListSchedulesResponse": {"schedules": "Schedule"},
@@ -4681,8 +4939,8 @@ _SHAPES: Shapes = {
     "CountDeadLettersRequest": {"since": "time", "until": "time"},
     "RedriveDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
     "DiscardDeadLettersRequest": {"sequence": "int64", "until": "time", "since": "time", "letters": "DeadLetterRefInput"},
-    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}"},
-    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}"},
+    "CreateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}"},
+    "UpdateGroupRequest": {"backoff_base": "duration", "backoff_max": "duration", "lease": "duration", "time_to_live": "duration", "result_ttl": "duration", "kind_result_ttl": "{}duration", "debounce": "duration", "debounce_max": "duration", "rate_period": "duration", "budget_period": "duration", "tenant_weight": "{}", "tenant_max_in_flight": "{}", "tenant_rate_limit": "{}", "tenant_budget": "{}", "labels": "{}"},
     "GetPositionRequest": {"sequence": "int64"},
     "RetryNowRequest": {"sequence": "int64"},
     "CreateNamespaceRequest": {"retention": "duration", "dedup_window": "duration", "backlog_packets": "int64", "keep": "duration", "limits": "LimitsInput"},

@@ -50,6 +50,17 @@ export interface LookupPacketResponse {
    * Settlement.next, it is the settled packet's depth plus 1.
    */
   depth?: number;
+  /**
+   * IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+   * acceptance. It replaces the dedup window, and the id does not last longer while the packet waits.
+   */
+  idWindowMs?: number;
+  /**
+   * If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+   * packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+   * at 1 and may have gaps.
+   */
+  forgetIdle?: boolean;
   acceptedAt?: Date;
   groups: PacketState[];
   /**
@@ -180,6 +191,17 @@ export interface StoredPacket {
    * Settlement.next, it is the settled packet's depth plus 1.
    */
   depth?: number;
+  /**
+   * IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+   * acceptance. It replaces the dedup window, and the id does not last longer while the packet waits.
+   */
+  idWindowMs?: number;
+  /**
+   * If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+   * packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+   * at 1 and may have gaps.
+   */
+  forgetIdle?: boolean;
   acceptedAt: Date;
 }
 
@@ -514,7 +536,7 @@ export interface CreateGroupResponse {
    * after a time (RFC 3339). It cannot be changed later.
    */
   start: string;
-  /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+  /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
   maxAttempts: number;
   /**
    * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -663,6 +685,21 @@ export interface CreateGroupResponse {
    * none.
    */
   limit?: string;
+  /**
+   * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+   * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+   */
+  onExpiry?: string;
+  /**
+   * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+   * unsettled. A worker that holds the packet by then loses its lease.
+   */
+  lateDone?: boolean;
+  /**
+   * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+   * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+   */
+  labels?: Record<string, string>;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -805,7 +842,7 @@ export interface UpdateGroupResponse {
    * after a time (RFC 3339). It cannot be changed later.
    */
   start: string;
-  /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+  /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
   maxAttempts: number;
   /**
    * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -954,6 +991,21 @@ export interface UpdateGroupResponse {
    * none.
    */
   limit?: string;
+  /**
+   * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+   * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+   */
+  onExpiry?: string;
+  /**
+   * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+   * unsettled. A worker that holds the packet by then loses its lease.
+   */
+  lateDone?: boolean;
+  /**
+   * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+   * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+   */
+  labels?: Record<string, string>;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -997,7 +1049,7 @@ export interface Group {
    * after a time (RFC 3339). It cannot be changed later.
    */
   start: string;
-  /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+  /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
   maxAttempts: number;
   /**
    * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -1146,6 +1198,200 @@ export interface Group {
    * none.
    */
   limit?: string;
+  /**
+   * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+   * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+   */
+  onExpiry?: string;
+  /**
+   * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+   * unsettled. A worker that holds the packet by then loses its lease.
+   */
+  lateDone?: boolean;
+  /**
+   * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+   * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+   */
+  labels?: Record<string, string>;
+  /** Counts is set by ListGroups, if requested. */
+  counts?: GroupCounts;
+  /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
+  flow?: GroupFlow;
+}
+
+export interface ResolveGroupResponse {
+  name: string;
+  /** Version starts at 1 and grows with each change of the settings. */
+  version: number;
+  /**
+   * Start selects the group's first packets among those stored: earliest, latest, or those accepted at or
+   * after a time (RFC 3339). It cannot be changed later.
+   */
+  start: string;
+  /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
+  maxAttempts: number;
+  /**
+   * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
+   * backoff_max.
+   */
+  backoffBaseMs: number;
+  backoffMaxMs: number;
+  /** Lease is how long a worker may hold a repository without a renewal. */
+  leaseMs: number;
+  /**
+   * MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+   * grow beyond it.
+   */
+  maxBatch: number;
+  /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+  orderPolicy: string;
+  /** Strategy chooses which waiting worker gets a repository's packets. */
+  strategy: string;
+  /**
+   * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+   * the time when a packet may first be delivered. Expired packets become dead letters of this group.
+   */
+  timeToLiveMs: number;
+  /**
+   * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+   * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+   * fields, and "50/m,1000/d" also sets more_rate_limits.
+   */
+  rateLimit?: number;
+  /**
+   * WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
+   * slows down or fails gets fewer packets.
+   */
+  workerRate?: number;
+  /**
+   * WorkerRateMin is the lowest rate that such a worker is reduced to: at most worker_rate. 0 means 30, or
+   * worker_rate if that is lower.
+   */
+  workerRateMin?: number;
+  /** ResultTtl is how long results are kept after the settlement. */
+  resultTtlMs: number;
+  /**
+   * KindResultTtl overrides result_ttl for up to 64 kinds of packets. A duration of 0 removes the override.
+   * Kinds that are not in the map stay unchanged.
+   */
+  kindResultTtlMs?: Record<string, number>;
+  /**
+   * Variant names the workers that get a share of the group's repositories. An empty string removes the
+   * variant. While none of its workers is connected, the other workers get all repositories.
+   */
+  variant?: string;
+  /**
+   * VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+   * Repositories are chosen by name, so raising the share only adds repositories.
+   */
+  variantShare?: string;
+  /**
+   * VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
+   * this metadata. Empty matches nothing.
+   */
+  variantMatch?: string;
+  /**
+   * VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+   * are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant.
+   */
+  variantMaxFailures?: string;
+  /**
+   * VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
+   * one of the variant's settings restarts the variant.
+   */
+  variantStopped?: string;
+  /**
+   * Repos selects the repositories that the group takes, and kinds the kinds of packets. A pattern is an
+   * exact name, or a prefix that ends in *. One that starts with ! excludes. Without a pattern that includes,
+   * everything is included. Neither can be changed later.
+   */
+  repos?: string[];
+  kinds?: string[];
+  /** Paused stops new leases. Packets go on arriving for the group, and open leases can be settled. */
+  paused?: boolean;
+  /**
+   * NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
+   * repository has the same value. If this setting is empty, every packet is delivered.
+   */
+  newestBy?: string;
+  /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
+  debounceMs?: number;
+  /**
+   * DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+   * limit.
+   */
+  debounceMaxMs?: number;
+  /**
+   * If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+   * attempt is charged.
+   */
+  stopSuperseded?: boolean;
+  /** RatePeriod is the window of rate_limit, from a second to a day. 0 means a second. */
+  ratePeriodMs?: number;
+  /**
+   * Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+   * limit. It is set like rate_limit.
+   */
+  budget?: number;
+  /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
+  budgetPeriodMs?: number;
+  /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
+  maxInFlight?: number;
+  /**
+   * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+   * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+   */
+  fairBy?: string;
+  /**
+   * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+   * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+   */
+  tenantWeight?: Record<string, number>;
+  /**
+   * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+   * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+   * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+   * "*".
+   */
+  tenantMaxInFlight?: Record<string, string>;
+  /**
+   * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+   * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+   */
+  tenantRateLimit?: Record<string, string>;
+  /**
+   * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+   * tenant_rate_limit.
+   */
+  tenantBudget?: Record<string, string>;
+  /**
+   * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+   * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+   * period.
+   */
+  moreRateLimits?: string;
+  /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+  moreBudgets?: string;
+  /**
+   * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+   * none.
+   */
+  limit?: string;
+  /**
+   * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+   * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+   */
+  onExpiry?: string;
+  /**
+   * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+   * unsettled. A worker that holds the packet by then loses its lease.
+   */
+  lateDone?: boolean;
+  /**
+   * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+   * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+   */
+  labels?: Record<string, string>;
   /** Counts is set by ListGroups, if requested. */
   counts?: GroupCounts;
   /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1661,6 +1907,17 @@ export interface CodePacketInput {
    * Settlement.next, it is the settled packet's depth plus 1.
    */
   depth?: number | undefined;
+  /**
+   * IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+   * acceptance. It replaces the dedup window, and the id does not last longer while the packet waits.
+   */
+  idWindowMs?: number | undefined;
+  /**
+   * If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+   * packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+   * at 1 and may have gaps.
+   */
+  forgetIdle?: boolean | undefined;
   /** Text replaces content with plain text. */
   text?: string | undefined;
 }
@@ -2292,6 +2549,8 @@ export interface CreateKeyResponse {
    * Such a key publishes to one repository.
    */
   webhook?: string;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean;
   limits?: Limits;
   createdAt: Date;
   /** CreatedBy is the name of the key that created this one. */
@@ -2305,6 +2564,8 @@ export interface CreateKeyResponse {
   secret?: string;
   /** Unconfirmed names the nodes that have not confirmed the change. */
   unconfirmed: string[];
+  /** AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once. */
+  accessKeyId?: string;
 }
 
 export interface UpdateKeyResponse {
@@ -2324,6 +2585,8 @@ export interface UpdateKeyResponse {
    * Such a key publishes to one repository.
    */
   webhook?: string;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean;
   limits?: Limits;
   createdAt: Date;
   /** CreatedBy is the name of the key that created this one. */
@@ -2353,6 +2616,8 @@ export interface RotateKeyResponse {
    * Such a key publishes to one repository.
    */
   webhook?: string;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean;
   limits?: Limits;
   createdAt: Date;
   /** CreatedBy is the name of the key that created this one. */
@@ -2364,6 +2629,8 @@ export interface RotateKeyResponse {
   previousUntil?: Date;
   secret?: string;
   unconfirmed: string[];
+  /** AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once. */
+  accessKeyId?: string;
 }
 
 export interface RevokeKeyResponse {
@@ -2383,6 +2650,8 @@ export interface RevokeKeyResponse {
    * Such a key publishes to one repository.
    */
   webhook?: string;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean;
   limits?: Limits;
   createdAt: Date;
   /** CreatedBy is the name of the key that created this one. */
@@ -2420,6 +2689,8 @@ export interface Key {
    * Such a key publishes to one repository.
    */
   webhook?: string;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean;
   limits?: Limits;
   createdAt: Date;
   /** CreatedBy is the name of the key that created this one. */
@@ -2635,7 +2906,7 @@ export interface CreateGroupRequest {
    * after a time (RFC 3339). It cannot be changed later.
    */
   start?: string | undefined;
-  /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+  /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
   maxAttempts?: number | undefined;
   /**
    * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -2779,6 +3050,21 @@ export interface CreateGroupRequest {
    * none.
    */
   limit?: string | undefined;
+  /**
+   * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+   * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+   */
+  onExpiry?: string | undefined;
+  /**
+   * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+   * unsettled. A worker that holds the packet by then loses its lease.
+   */
+  lateDone?: boolean | undefined;
+  /**
+   * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+   * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+   */
+  labels?: Record<string, string> | undefined;
 }
 
 export interface UpdateGroupRequest {
@@ -2787,7 +3073,7 @@ export interface UpdateGroupRequest {
    * after a time (RFC 3339). It cannot be changed later.
    */
   start?: string | undefined;
-  /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+  /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
   maxAttempts?: number | undefined;
   /**
    * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -2931,6 +3217,21 @@ export interface UpdateGroupRequest {
    * none.
    */
   limit?: string | undefined;
+  /**
+   * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+   * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+   */
+  onExpiry?: string | undefined;
+  /**
+   * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+   * unsettled. A worker that holds the packet by then loses its lease.
+   */
+  lateDone?: boolean | undefined;
+  /**
+   * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+   * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+   */
+  labels?: Record<string, string> | undefined;
 }
 
 export interface ListGroupsRequest {
@@ -3216,6 +3517,8 @@ export interface CreateKeyRequest {
    * Such a key publishes to one repository.
    */
   webhook?: string | undefined;
+  /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+  sqs?: boolean | undefined;
   limits?: LimitsInput | undefined;
   /** Expires is the key's lifetime. 0 means that it never expires. */
   expiresMs?: number | undefined;
@@ -3276,13 +3579,13 @@ export interface ListAuditRequest {
 }
 
 const shapes: Shapes = {
-  LookupPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["acceptedAt", "accepted_at", "time"], ["groups", "groups", "PacketState"], ["unorderedRepoId", "unordered_repo_id", ""], ["preview", "preview", "ContentPreview"]],
+  LookupPacketResponse: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["acceptedAt", "accepted_at", "time"], ["groups", "groups", "PacketState"], ["unorderedRepoId", "unordered_repo_id", ""], ["preview", "preview", "ContentPreview"]],
   Position: [["producer", "producer", ""], ["epoch", "epoch", "int64"], ["sequence", "sequence", "int64"]],
   PacketState: [["group", "group", ""], ["state", "state", ""], ["attempts", "attempts", ""], ["reason", "reason", ""], ["lastError", "last_error", ""], ["result", "result", "bytes"], ["supersededBy", "superseded_by", "int64"], ["failures", "failures", "Failure"], ["resultBytes", "result_bytes", ""]],
   Failure: [["at", "at", "time"], ["error", "error", ""], ["silent", "silent", ""], ["worker", "worker", ""], ["workerVersion", "worker_version", ""]],
   ContentPreview: [["data", "data", "bytes"], ["truncated", "truncated", ""], ["storedBytes", "stored_bytes", ""], ["error", "error", ""]],
   ReadPacketsResponse: [["packets", "packets", "StoredPacket"], ["head", "head", "int64"]],
-  StoredPacket: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["acceptedAt", "accepted_at", "time"]],
+  StoredPacket: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["packetId", "packet_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["contentCrc32c", "content_crc32c", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["position", "position", "Position"], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["acceptedAt", "accepted_at", "time"]],
   ReadLaneResponse: [["packets", "packets", "LanePacket"], ["head", "head", "int64"], ["next", "next", "int64"], ["now", "now", "time"], ["earlier", "earlier", "int64"], ["later", "later", "int64"]],
   LanePacket: [["sequence", "sequence", "int64"], ["state", "state", ""], ["reason", "reason", ""], ["stored", "stored", ""], ["priority", "priority", ""], ["bytes", "bytes", ""], ["acceptedAt", "accepted_at", "time"], ["packetId", "packet_id", ""], ["kind", "kind", ""], ["until", "until", "time"], ["worker", "worker", ""], ["attempts", "attempts", ""], ["lastError", "last_error", ""], ["blocks", "blocks", ""], ["successor", "successor", "int64"], ["firstSequence", "first_sequence", "int64"]],
   SearchRepositoriesResponse: [["repos", "repos", "RepositoryMatch"], ["cursor", "cursor", ""], ["unanswered", "unanswered", ""]],
@@ -3302,17 +3605,18 @@ const shapes: Shapes = {
   RedriveDeadLettersResponse: [["redriven", "redriven", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
   DeadLetterRefInput: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   DiscardDeadLettersResponse: [["discarded", "discarded", "int64"], ["scope", "scope", ""], ["cursor", "cursor", ""]],
-  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  CreateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GroupCounts: [["waiting", "waiting", "int64"], ["inFlight", "in_flight", "int64"], ["delayed", "delayed", "int64"], ["dead", "dead", "int64"], ["oldestAcceptedAt", "oldest_accepted_at", "time"], ["workers", "workers", ""], ["openBreakers", "open_breakers", ""], ["counting", "counting", ""], ["limitedBy", "limited_by", ""], ["heldUntil", "held_until", "time"], ["debounced", "debounced", "int64"], ["backingOff", "backing_off", "int64"]],
   GroupFlow: [["state", "state", ""], ["catchUpMs", "catch_up", "duration"], ["rates", "rates", "GroupRates"], ["rateUsed", "rate_used", "int64"], ["budgetUsed", "budget_used", "int64"], ["variants", "variants", "VariantFlow"], ["forecast", "forecast", ""]],
   GroupRates: [["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["growth", "growth", ""], ["packetSeconds", "packet_seconds", ""]],
   VariantFlow: [["name", "name", ""], ["workers", "workers", ""], ["rates", "rates", "VariantFlowGroupRates"]],
   VariantFlowGroupRates: [["done", "done", ""], ["failed", "failed", ""], ["packetSeconds", "packet_seconds", ""]],
-  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
+  UpdateGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"], ["resumed", "resumed", "Resumed"]],
   Resumed: [["pauseEnded", "pause_ended", ""], ["holdEnded", "hold_ended", ""], ["heldUntil", "held_until", "time"]],
   DeleteGroupResponse: [["deleted", "deleted", ""]],
   ListGroupsResponse: [["groups", "groups", "Group"], ["total", "total", ""], ["unanswered", "unanswered", ""]],
-  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  Group: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
+  ResolveGroupResponse: [["name", "name", ""], ["version", "version", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["strategy", "strategy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["variantStopped", "variant_stopped", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"], ["counts", "counts", "GroupCounts"], ["flow", "flow", "GroupFlow"]],
   GetGroupHistoryResponse: [["group", "group", "Group"], ["minutes", "minutes", "GroupMinute"], ["forecast", "forecast", "ForecastMinute"], ["unanswered", "unanswered", ""]],
   GroupMinute: [["at", "at", "time"], ["arrived", "arrived", ""], ["done", "done", ""], ["failed", "failed", ""], ["unsettled", "unsettled", ""], ["demand", "demand", ""]],
   ForecastMinute: [["at", "at", "time"], ["demand", "demand", ""]],
@@ -3341,7 +3645,7 @@ const shapes: Shapes = {
   Namespace: [["name", "name", ""], ["version", "version", ""], ["retentionMs", "retention", "duration"], ["dedupWindowMs", "dedup_window", "duration"], ["maxPacketBytes", "max_packet_bytes", "int64"], ["backlogPackets", "backlog_packets", "int64"], ["backlogBytes", "backlog_bytes", "int64"], ["diskBytes", "disk_bytes", "int64"], ["keepMs", "keep", "duration"], ["limits", "limits", "Limits"]],
   CreateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   ScheduleDefinitionCodePacket: [["repoId", "repo_id", ""], ["priority", "priority", ""], ["content", "content", "bytes"], ["contentEncoding", "content_encoding", ""], ["metadata", "metadata", "{}"], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["traceparent", "traceparent", ""], ["cost", "cost", ""]],
-  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["text", "text", ""]],
+  CodePacketInput: [["repoId", "repo_id", ""], ["content", "content", "bytes"], ["metadata", "metadata", "{}"], ["packetId", "packet_id", ""], ["position", "position", "PositionInput"], ["priority", "priority", ""], ["contentEncoding", "content_encoding", ""], ["kind", "kind", ""], ["timeToLiveMs", "time_to_live", "duration"], ["deliverAfterMs", "deliver_after", "duration"], ["createdAt", "created_at", "time"], ["traceparent", "traceparent", ""], ["contentCrc32c", "content_crc32c", ""], ["cost", "cost", ""], ["unordered", "unordered", ""], ["idByContent", "id_by_content", ""], ["depth", "depth", ""], ["idWindowMs", "id_window", "duration"], ["forgetIdle", "forget_idle", ""], ["text", "text", ""]],
   PositionInput: [["producer", "producer", ""], ["epoch", "epoch", "int64"], ["sequence", "sequence", "int64"]],
   UpdateScheduleResponse: [["name", "name", ""], ["version", "version", ""], ["cron", "cron", ""], ["timeZone", "time_zone", ""], ["packet", "packet", "ScheduleDefinitionCodePacket"], ["lastAt", "last_at", "time"], ["nextAt", "next_at", "time"]],
   DeleteScheduleResponse: [["deleted", "deleted", ""]],
@@ -3382,12 +3686,12 @@ const shapes: Shapes = {
   SplitSpace: [["node", "node", ""], ["neededBytes", "needed_bytes", "int64"], ["availableBytes", "available_bytes", "int64"]],
   StopDoublingResponse: [["stopped", "stopped", ""], ["autoTurnedOff", "auto_turned_off", ""], ["partitions", "partitions", ""]],
   SetAutoDoublingResponse: [["warning", "warning", ""]],
-  CreateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
-  UpdateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
-  RotateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""]],
-  RevokeKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
+  CreateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""], ["accessKeyId", "access_key_id", ""]],
+  UpdateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
+  RotateKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["secret", "secret", ""], ["unconfirmed", "unconfirmed", ""], ["accessKeyId", "access_key_id", ""]],
+  RevokeKeyResponse: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"], ["unconfirmed", "unconfirmed", ""]],
   ListKeysResponse: [["keys", "keys", "Key"], ["cursor", "cursor", ""]],
-  Key: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"]],
+  Key: [["name", "name", ""], ["namespace", "namespace", ""], ["state", "state", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "Limits"], ["createdAt", "created_at", "time"], ["createdBy", "created_by", ""], ["expiresAt", "expires_at", "time"], ["revokedAt", "revoked_at", "time"], ["lastUsedAt", "last_used_at", "time"], ["previousUntil", "previous_until", "time"]],
   ListAuditResponse: [["records", "records", "AuditRecord"], ["cursor", "cursor", ""]],
   AuditRecord: [["at", "at", "time"], ["firstAt", "first_at", "time"], ["kind", "kind", ""], ["namespace", "namespace", ""], ["key", "key", ""], ["address", "address", ""], ["node", "node", ""], ["action", "action", ""], ["detail", "detail", ""], ["outcome", "outcome", ""], ["count", "count", "int64"]],
   LookupPacketRequest: [["group", "group", ""], ["preview", "preview", ""]],
@@ -3401,8 +3705,8 @@ const shapes: Shapes = {
   CountDeadLettersRequest: [["repo", "repo", ""], ["reason", "reason", ""], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["since", "since", "time"], ["until", "until", "time"], ["cursor", "cursor", ""]],
   RedriveDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["rate", "rate", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"]],
   DiscardDeadLettersRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"], ["reason", "reason", ""], ["limit", "limit", ""], ["cursor", "cursor", ""], ["until", "until", "time"], ["since", "since", "time"], ["errorGroup", "error_group", ""], ["errorText", "error_text", ""], ["letters", "letters", "DeadLetterRefInput"], ["rate", "rate", ""]],
-  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""]],
-  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""]],
+  CreateGroupRequest: [["name", "name", ""], ["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"]],
+  UpdateGroupRequest: [["start", "start", ""], ["maxAttempts", "max_attempts", ""], ["backoffBaseMs", "backoff_base", "duration"], ["backoffMaxMs", "backoff_max", "duration"], ["leaseMs", "lease", "duration"], ["maxBatch", "max_batch", ""], ["orderPolicy", "order_policy", ""], ["timeToLiveMs", "time_to_live", "duration"], ["strategy", "strategy", ""], ["rateLimit", "rate_limit", ""], ["workerRate", "worker_rate", ""], ["workerRateMin", "worker_rate_min", ""], ["resultTtlMs", "result_ttl", "duration"], ["kindResultTtlMs", "kind_result_ttl", "{}duration"], ["variant", "variant", ""], ["variantShare", "variant_share", ""], ["variantMatch", "variant_match", ""], ["variantMaxFailures", "variant_max_failures", ""], ["repos", "repos", ""], ["kinds", "kinds", ""], ["paused", "paused", ""], ["newestBy", "newest_by", ""], ["debounceMs", "debounce", "duration"], ["debounceMaxMs", "debounce_max", "duration"], ["stopSuperseded", "stop_superseded", ""], ["ratePeriodMs", "rate_period", "duration"], ["budget", "budget", ""], ["budgetPeriodMs", "budget_period", "duration"], ["maxInFlight", "max_in_flight", ""], ["fairBy", "fair_by", ""], ["tenantWeight", "tenant_weight", "{}"], ["tenantMaxInFlight", "tenant_max_in_flight", "{}"], ["tenantRateLimit", "tenant_rate_limit", "{}"], ["tenantBudget", "tenant_budget", "{}"], ["moreRateLimits", "more_rate_limits", ""], ["moreBudgets", "more_budgets", ""], ["limit", "limit", ""], ["onExpiry", "on_expiry", ""], ["lateDone", "late_done", ""], ["labels", "labels", "{}"]],
   ListGroupsRequest: [["counts", "counts", ""], ["by", "by", ""], ["contains", "contains", ""], ["limit", "limit", ""], ["offset", "offset", ""]],
   GetPositionRequest: [["repoId", "repo_id", ""], ["sequence", "sequence", "int64"]],
   PurgeGroupRequest: [["mark", "mark", ""]],
@@ -3431,7 +3735,7 @@ const shapes: Shapes = {
   DrainZoneRequest: [["undo", "undo", ""]],
   DoublePartitionsRequest: [["dryRun", "dry_run", ""], ["target", "target", ""]],
   SetAutoDoublingRequest: [["max", "max", ""]],
-  CreateKeyRequest: [["name", "name", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
+  CreateKeyRequest: [["name", "name", ""], ["allow", "allow", ""], ["repos", "repos", ""], ["groups", "groups", ""], ["webhook", "webhook", ""], ["sqs", "sqs", ""], ["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
   UpdateKeyRequest: [["limits", "limits", "LimitsInput"], ["expiresMs", "expires", "duration"], ["cluster", "cluster", ""]],
   RotateKeyRequest: [["overlapMs", "overlap", "duration"], ["expiresMs", "expires", "duration"], ["webhookSecret", "webhook_secret", ""], ["cluster", "cluster", ""]],
   RevokeKeyRequest: [["cluster", "cluster", ""]],
@@ -3591,6 +3895,16 @@ export class Admin {
   getGroup(group: string, options?: AdminOptions): Promise<Group> {
     const route = { method: "GET", path: "/v1/groups/{group}", fixed: "", query: [], request: "GetGroupRequest", answer: "Group", idempotent: true, lasts: false };
     return invoke(this.#send, shapes, route, [group], {}, options) as Promise<Group>;
+  }
+
+  /**
+   * ResolveGroup returns a group's settings from the node's own copy, which may be a moment old. It is cheap
+   * enough for every request of an adapter. A key may call it for a group that it works for, or to whose
+   * repositories it may publish.
+   */
+  resolveGroup(group: string, options?: AdminOptions): Promise<ResolveGroupResponse> {
+    const route = { method: "GET", path: "/v1/groups/{group}/settings", fixed: "", query: [], request: "ResolveGroupRequest", answer: "ResolveGroupResponse", idempotent: true, lasts: false };
+    return invoke(this.#send, shapes, route, [group], {}, options) as Promise<ResolveGroupResponse>;
   }
 
   /**

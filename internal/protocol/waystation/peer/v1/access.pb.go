@@ -322,9 +322,12 @@ type StoredKey struct {
 	ExpiresMs       int64  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
 	RevokedMs       int64  `protobuf:"varint,9,opt,name=revoked_ms,json=revokedMs,proto3" json:"revoked_ms,omitempty"`
 	// Former has the hashes of earlier keys of --admin-key-file, oldest first.
-	Former        [][]byte `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Former [][]byte `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"`
+	// Signer belongs to secret, and previous_signer to previous. Only keys with Grant.sqs have them.
+	Signer         *StoredSigner `protobuf:"bytes,11,opt,name=signer,proto3" json:"signer,omitempty"`
+	PreviousSigner *StoredSigner `protobuf:"bytes,12,opt,name=previous_signer,json=previousSigner,proto3" json:"previous_signer,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StoredKey) Reset() {
@@ -427,6 +430,75 @@ func (x *StoredKey) GetFormer() [][]byte {
 	return nil
 }
 
+func (x *StoredKey) GetSigner() *StoredSigner {
+	if x != nil {
+		return x.Signer
+	}
+	return nil
+}
+
+func (x *StoredKey) GetPreviousSigner() *StoredSigner {
+	if x != nil {
+		return x.PreviousSigner
+	}
+	return nil
+}
+
+// StoredSigner lets a node check a key's signatures, but only for a request that carries the key's access key id.
+type StoredSigner struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// IDHash is the SHA-256 of the access key id, which is random and is not stored.
+	IdHash []byte `protobuf:"bytes,1,opt,name=id_hash,json=idHash,proto3" json:"id_hash,omitempty"`
+	// SealedKey is the key, encrypted with a secret that is derived from the access key id.
+	SealedKey     []byte `protobuf:"bytes,2,opt,name=sealed_key,json=sealedKey,proto3" json:"sealed_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredSigner) Reset() {
+	*x = StoredSigner{}
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredSigner) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredSigner) ProtoMessage() {}
+
+func (x *StoredSigner) ProtoReflect() protoreflect.Message {
+	mi := &file_waystation_peer_v1_access_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredSigner.ProtoReflect.Descriptor instead.
+func (*StoredSigner) Descriptor() ([]byte, []int) {
+	return file_waystation_peer_v1_access_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *StoredSigner) GetIdHash() []byte {
+	if x != nil {
+		return x.IdHash
+	}
+	return nil
+}
+
+func (x *StoredSigner) GetSealedKey() []byte {
+	if x != nil {
+		return x.SealedKey
+	}
+	return nil
+}
+
 var File_waystation_peer_v1_access_proto protoreflect.FileDescriptor
 
 const file_waystation_peer_v1_access_proto_rawDesc = "" +
@@ -448,7 +520,7 @@ const file_waystation_peer_v1_access_proto_rawDesc = "" +
 	"\apackets\x18\x03 \x01(\x04R\apackets\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12 \n" +
 	"\vconnections\x18\x05 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\brequests\x18\x06 \x01(\x04R\brequests\"\xda\x02\n" +
+	"\brequests\x18\x06 \x01(\x04R\brequests\"\xdf\x03\n" +
 	"\tStoredKey\x12*\n" +
 	"\x05grant\x18\x01 \x01(\v2\x14.waystation.v1.GrantR\x05grant\x12-\n" +
 	"\x06limits\x18\x02 \x01(\v2\x15.waystation.v1.LimitsR\x06limits\x12\x16\n" +
@@ -464,7 +536,13 @@ const file_waystation_peer_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"revoked_ms\x18\t \x01(\x03R\trevokedMs\x12\x16\n" +
 	"\x06former\x18\n" +
-	" \x03(\fR\x06formerBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
+	" \x03(\fR\x06former\x128\n" +
+	"\x06signer\x18\v \x01(\v2 .waystation.peer.v1.StoredSignerR\x06signer\x12I\n" +
+	"\x0fprevious_signer\x18\f \x01(\v2 .waystation.peer.v1.StoredSignerR\x0epreviousSigner\"F\n" +
+	"\fStoredSigner\x12\x17\n" +
+	"\aid_hash\x18\x01 \x01(\fR\x06idHash\x12\x1d\n" +
+	"\n" +
+	"sealed_key\x18\x02 \x01(\fR\tsealedKeyBNZLgithub.com/waystation/waystation/internal/protocol/waystation/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_waystation_peer_v1_access_proto_rawDescOnce sync.Once
@@ -478,7 +556,7 @@ func file_waystation_peer_v1_access_proto_rawDescGZIP() []byte {
 	return file_waystation_peer_v1_access_proto_rawDescData
 }
 
-var file_waystation_peer_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_waystation_peer_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_waystation_peer_v1_access_proto_goTypes = []any{
 	(*AwaitAccessRequest)(nil),  // 0: waystation.peer.v1.AwaitAccessRequest
 	(*AwaitAccessResponse)(nil), // 1: waystation.peer.v1.AwaitAccessResponse
@@ -486,18 +564,21 @@ var file_waystation_peer_v1_access_proto_goTypes = []any{
 	(*ShareUsageResponse)(nil),  // 3: waystation.peer.v1.ShareUsageResponse
 	(*AccountUsage)(nil),        // 4: waystation.peer.v1.AccountUsage
 	(*StoredKey)(nil),           // 5: waystation.peer.v1.StoredKey
-	(*v1.Grant)(nil),            // 6: waystation.v1.Grant
-	(*v1.Limits)(nil),           // 7: waystation.v1.Limits
+	(*StoredSigner)(nil),        // 6: waystation.peer.v1.StoredSigner
+	(*v1.Grant)(nil),            // 7: waystation.v1.Grant
+	(*v1.Limits)(nil),           // 8: waystation.v1.Limits
 }
 var file_waystation_peer_v1_access_proto_depIdxs = []int32{
 	4, // 0: waystation.peer.v1.ShareUsageRequest.accounts:type_name -> waystation.peer.v1.AccountUsage
-	6, // 1: waystation.peer.v1.StoredKey.grant:type_name -> waystation.v1.Grant
-	7, // 2: waystation.peer.v1.StoredKey.limits:type_name -> waystation.v1.Limits
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	7, // 1: waystation.peer.v1.StoredKey.grant:type_name -> waystation.v1.Grant
+	8, // 2: waystation.peer.v1.StoredKey.limits:type_name -> waystation.v1.Limits
+	6, // 3: waystation.peer.v1.StoredKey.signer:type_name -> waystation.peer.v1.StoredSigner
+	6, // 4: waystation.peer.v1.StoredKey.previous_signer:type_name -> waystation.peer.v1.StoredSigner
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_waystation_peer_v1_access_proto_init() }
@@ -511,7 +592,7 @@ func file_waystation_peer_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_waystation_peer_v1_access_proto_rawDesc), len(file_waystation_peer_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
