@@ -1,0 +1,16 @@
+// Package sqs carries out the actions of Amazon SQS. It reaches the node only through the public API, so every action has
+// the permissions, limits and audit of the calls that it makes. Package awswire has the protocols.
+//
+// The package stores nothing itself, so any node can serve any request:
+//
+//	an account           is a namespace (address.go)
+//	a queue              is a group that takes the repositories below a prefix of its own (queue.go)
+//	attributes and tags  are labels of that group (attributes.go, tags.go, policy.go)
+//	a message            is a packet (message.go), which is unordered in a standard queue (send.go)
+//	a message group      is a repository
+//	a visibility timeout is a lease (receive.go), and a receipt handle has the lease's token (handle.go, settle.go)
+//	a dead-letter queue  gets a copy of the packet, and then the original is settled (redrive.go, move.go)
+//	a move task          runs on the node that started it (task_run.go), and writes its state to a label (task.go)
+//
+// The texts of errors are those of AWS wherever they are known, because some programs match them.
+package sqs

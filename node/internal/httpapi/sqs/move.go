@@ -1,0 +1,92 @@
+package sqs
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/waystation/waystation/internal/protocol/wire"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// A message moves in two steps: its copy is published, and then the original is settled. If the second step is lost, the
+// original is delivered and moved again. The copy has the same id each time, so the destination stores it once.
+
+const (
+	// moveWindow is how long the destination recognises a copy. It exceeds the longest visibility timeout.
+	moveWindow = 24 * time.Hour
+	// moveLimit is how long a move to a dead-letter queue may delay a receive.
+	moveLimit = 3 * time.Second
+)
+
+// copyOf returns a new message for another queue, with the delivery's body and attributes.
+func copyOf(d *waystationv1.Delivery, from, to *queue) *waystationv1.CodePacket {
+	p := d.GetPacket()
+	out := &waystationv1.CodePacket{
+		Content: p.GetContent(), ContentEncoding: p.GetContentEncoding(), Metadata: map[string]string{},
+		Kind: p.GetKind(), Priority: p.GetPriority(), Cost: p.GetCost(), Traceparent: p.GetTraceparent(),
+	}
+	maps.Copy(out.Metadata, p.GetMetadata())
+	for _, name := range []string{metaID, metaSource, metaReceives} {
+		delete(out.Metadata, name)
+	}
+	// The time is part of the id, because a native sender can use an unordered packet's repository and sequence again.
+	id := deriveID(p.GetRepoId(), d.GetSequence(), uint64(d.GetAcceptedAt().AsTime().UnixMilli()))
+	to.place(out, from.groupOf(p), id, moveWindow)
+	return out
+}
+
+// deadLetterOf returns a copy that remembers its past, unless a native sender has left no room in the metadata.
+func deadLetterOf(d *waystationv1.Delivery, from, to *queue) *waystationv1.CodePacket {
+	p, limits := copyOf(d, from, to), wire.DefaultLimits()
+	past := map[string]string{metaID: messageID(d), metaSource: from.name, metaReceives: decimal(receives(d) - 1)}
+	if len(p.Metadata)+len(past) <= limits.MetadataPairs && sizeOf(p.Metadata)+sizeOf(past) <= limits.MetadataBytes {
+		maps.Copy(p.Metadata, past)
+	}
+	p.CreatedAt = timestamppb.New(sentAt(d))
+	return p
+}
+
+// move publishes the copies, and settles the originals of those that were stored. It returns the deliveries whose copies
+// have failed, and the first error.
+func (o *op) move(api waystationv1.WaystationClient, from *queue, list []*waystationv1.Delivery, copies []*publication) (left []*waystationv1.Delivery, err error) {
+	o.publish(api, copies)
+	var moved []handle
+	for i, x := range copies {
+		if err = cmp.Or(err, x.err); x.err == nil {
+			moved = append(moved, handleOf(list[i]))
+		} else {
+			left = append(left, list[i])
+		}
+	}
+	return left, cmp.Or(err, cmp.Or(o.settle(api, from, moved, waystationv1.Outcome_DONE)...))
+}
+
+// moveExhausted moves the messages that were received too often to the dead-letter queue, and returns the others. It acts
+// with the node's authority, because the receiver need not have access to that queue. A message that cannot be moved is
+// returned too: it is delivered once more, and the next receive tries again.
+func (o *op) moveExhausted(q *queue, list []*waystationv1.Delivery) []*waystationv1.Delivery {
+	if !slices.ContainsFunc(list, func(d *waystationv1.Delivery) bool { return d.GetAttempt() > 1 }) {
+		return list
+	}
+	name, maxReceives := q.deadLetterQueue()
+	exhausted := slices.DeleteFunc(slices.Clone(list), func(d *waystationv1.Delivery) bool { return int(d.GetAttempt()) <= maxReceives })
+	if name == "" || name == q.name || len(exhausted) == 0 {
+		return list
+	}
+	o, cancel := o.detached().within(moveLimit)
+	defer cancel()
+	to, err := o.resolve(o.cfg.Node, name, recent)
+	if err != nil {
+		return list
+	}
+	copies := make([]*publication, len(exhausted))
+	for i, d := range exhausted {
+		copies[i] = &publication{packet: deadLetterOf(d, q, to)}
+	}
+	left, _ := o.move(o.cfg.Node, q, exhausted, copies)
+	return slices.DeleteFunc(list, func(d *waystationv1.Delivery) bool { return slices.Contains(exhausted, d) && !slices.Contains(left, d) })
+}

@@ -1,0 +1,122 @@
+package sqs_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+func TestMessageMovesToTheDeadLetterQueue(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead := c.create("dead.fifo")
+		url := c.create("jobs.fifo", "RedrivePolicy", redrive("dead.fifo", 2))
+		c.want(c.do("ListDeadLetterSourceQueues", args{"QueueUrl": dead}), "queueUrls", "["+url+"]")
+		c.send(url, "a1", "a2")
+		first := c.receive(url, "a1", "MaxNumberOfMessages", 1, "VisibilityTimeout", 0)[0]
+		c.receive(url, "a1", "MaxNumberOfMessages", 1, "VisibilityTimeout", 0)
+		c.receive(url, "a2", "VisibilityTimeout", 0)
+		c.want(c.receive(dead, "a1")[0], "MessageId", first.at("MessageId"), "Attributes/SentTimestamp", first.at("Attributes/SentTimestamp"),
+			"Attributes/ApproximateReceiveCount", "3", "Attributes/DeadLetterQueueSourceArn", arn("jobs.fifo"), "Attributes/MessageGroupId", "a")
+
+		c.do("DeleteQueue", args{"QueueUrl": dead})
+		for range 3 {
+			c.receive(url, "a2", "VisibilityTimeout", 0)
+		}
+	})
+}
+
+// bury sends messages, and receives them until they are in the dead-letter queue.
+func (c *client) bury(url string, bodies ...string) {
+	c.t.Helper()
+	for _, body := range bodies {
+		c.send(url, body)
+		c.receive(url, body, "VisibilityTimeout", 0)
+		c.receive(url, "")
+	}
+}
+
+// awaitTask returns a queue's newest task once that has the status.
+func (c *client) awaitTask(queue, status string) (task answer) {
+	c.t.Helper()
+	testkit.Until(c.t, 2*time.Minute, 500*time.Millisecond, "the status "+status, func() bool {
+		task = c.do("ListMessageMoveTasks", args{"SourceArn": arn(queue)}).list("Results")[0]
+		return task.at("Status") == status
+	})
+	return task
+}
+
+func TestTaskReturnsMessagesToTheirSourcesInOrder(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead := c.create("dead.fifo")
+		c.refused("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo")}, "must be configured as a Dead Letter Queue")
+		one, two := c.create("one.fifo", "RedrivePolicy", redrive("dead.fifo", 1)), c.create("two.fifo", "RedrivePolicy", redrive("dead.fifo", 1))
+		c.bury(one, "a1", "a2")
+		c.bury(two, "a3")
+		c.bury(one, "a4")
+		c.refused("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo"), "DestinationArn": arn("absent")}, "ResourceNotFound", "DestinationArn")
+		worker := c.withKey("worker", &waystationv1.Grant{Allow: []string{"work", "publish"}, Groups: []string{"*"}})
+		worker.refused("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo")}, "AccessDenied")
+
+		c.do("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo")})
+		c.want(c.awaitTask("dead.fifo", "COMPLETED"), "ApproximateNumberOfMessagesMoved", "4", "ApproximateNumberOfMessagesToMove", "4", "TaskHandle", "")
+		c.want(c.receive(one, "a1 a2 a4")[0], "Attributes/ApproximateReceiveCount", "1", "Attributes/DeadLetterQueueSourceArn", "")
+		c.receive(two, "a3")
+		c.counts(dead, "0", "0", "0")
+
+		c.send(dead, "b1")
+		for range 11 {
+			c.do("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo")})
+			c.want(c.awaitTask("dead.fifo", "FAILED"), "FailureReason", "CouldNotDetermineMessageSource")
+		}
+		testkit.Equal(c.t, "tasks", len(c.do("ListMessageMoveTasks", args{"SourceArn": arn("dead.fifo"), "MaxResults": 10}).list("Results")), 10)
+		c.receive(dead, "b1")
+	})
+}
+
+func TestTaskIsCancelledAtAnyNodeAndStartedAgain(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead, to := c.create("dead"), c.create("to")
+		c.create("jobs", "RedrivePolicy", redrive("dead", 1))
+		c.send(dead, "0", "1", "2", "3", "4", "5", "6", "7", "8", "9")
+		start := args{"SourceArn": arn("dead"), "DestinationArn": arn("to"), "MaxNumberOfMessagesPerSecond": 1}
+		other, service := c.through(c.conn)
+		handle := other.do("StartMessageMoveTask", start).at("TaskHandle")
+		c.refused("StartMessageMoveTask", start, "already a task running")
+		pass(2500 * time.Millisecond)
+		c.want(c.awaitTask("dead", "RUNNING"), "TaskHandle", handle)
+		c.do("CancelMessageMoveTask", args{"TaskHandle": handle})
+		c.want(c.awaitTask("dead", "CANCELLED"), "ApproximateNumberOfMessagesMoved", "2")
+		c.counts(to, "2", "0", "0")
+
+		other.do("StartMessageMoveTask", start)
+		service.Close()
+		c.want(c.awaitTask("dead", "FAILED"), "FailureReason", "NodeStopped")
+		c.do("StartMessageMoveTask", start)
+		c.awaitTask("dead", "COMPLETED")
+		c.counts(to, "10", "0", "0")
+	})
+}
+
+func TestTaskOfADeadNodeFailsAndLosesNothing(t *testing.T) {
+	withNode(t, func(c *client) {
+		dead, to := c.create("dead"), c.create("to")
+		c.create("jobs", "RedrivePolicy", redrive("dead", 1))
+		c.send(dead, "a", "b")
+		start, died := args{"SourceArn": arn("dead"), "DestinationArn": arn("to")}, false
+		other, _ := c.through(faulty{c.conn, func(method string, _ any, call func() error) error {
+			if died = died || method == "Settle"; died { // the copies are stored by now
+				return errors.New("the node is dead")
+			}
+			return call()
+		}})
+		other.do("StartMessageMoveTask", start)
+		c.want(c.awaitTask("dead", "FAILED"), "FailureReason", "NodeStopped")
+		c.do("StartMessageMoveTask", start)
+		c.awaitTask("dead", "COMPLETED")
+		c.counts(dead, "0", "0", "0")
+		c.counts(to, "2", "0", "0")
+	})
+}

@@ -1,0 +1,85 @@
+package sqs
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+)
+
+// publication is a packet to publish, and its outcome.
+type publication struct {
+	packet  *waystationv1.CodePacket
+	receipt *waystationv1.Receipt
+	err     error
+}
+
+// purgedMark separates a deduplication id from the sequence of a purged packet that had this id. SQS forgets the ids of a
+// purged queue and the relay does not, so such a message is sent again under the longer id. No deduplication id has a space.
+const purgedMark = " after "
+
+// publish gives each publication a receipt or an error. It skips those that already have an error.
+//
+// The packets leave in frames. A frame has at most one packet of each ordered repository, so a retry cannot change their
+// order. If a packet fails, the later packets of its repository fail with the same error, and are not sent.
+func (o *op) publish(api waystationv1.WaystationClient, list []*publication) {
+	finished := func(x *publication) bool { return x.receipt != nil || x.err != nil }
+	for open := slices.DeleteFunc(slices.Clone(list), finished); len(open) > 0; open = slices.DeleteFunc(open, finished) {
+		var frame []*publication
+		for _, x := range open {
+			if !slices.ContainsFunc(frame, x.follows) {
+				frame = append(frame, x)
+			}
+		}
+		for i, err := range callEach(o, frame, func(frame []*publication) ([]error, error) { return sendFrame(o.ctx, api, frame) }) {
+			x := frame[i]
+			if x.err = err; err != nil {
+				for _, later := range open {
+					if later.follows(x) {
+						later.err = err
+					}
+				}
+			} else if strings.HasPrefix(x.receipt.GetWithdrawn(), "purged") && !x.packet.GetUnordered() {
+				id, _, _ := strings.Cut(x.packet.GetPacketId(), purgedMark)
+				x.packet.PacketId, x.receipt = id+purgedMark+decimal(x.receipt.GetSequence()), nil
+			}
+		}
+	}
+}
+
+// follows reports whether x must keep its order with another publication.
+func (x *publication) follows(other *publication) bool {
+	return !x.packet.GetUnordered() && x.packet.GetRepoId() == other.packet.GetRepoId()
+}
+
+// sendFrame publishes packets together, and stores their receipts.
+func sendFrame(ctx context.Context, api waystationv1.WaystationClient, frame []*publication) ([]error, error) {
+	request := &waystationv1.PublishStreamRequest{Packets: make([]*waystationv1.CodePacket, len(frame))}
+	for i, x := range frame {
+		request.Packets[i] = x.packet
+	}
+	ctx, cancel := context.WithCancel(ctx) // ends the stream
+	defer cancel()
+	stream, err := api.PublishStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := stream.Send(request); err != nil && !errors.Is(err, io.EOF) { // after io.EOF, Recv has the reason
+		return nil, err
+	}
+	errs := make([]error, len(frame))
+	for missing := len(frame); missing > 0; {
+		answer, err := stream.Recv()
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range answer.GetResults() {
+			frame[r.GetIndex()].receipt, errs[r.GetIndex()] = r.GetReceipt(), refusalOf(r.GetError())
+			missing--
+		}
+	}
+	return errs, nil
+}
