@@ -109,7 +109,7 @@ var libraries = map[string][]string{
 	"github.com/google/jsonschema-go":     {"node/internal/httpapi/openapitest", "node/internal/httpapi/mcptools"},
 	"github.com/modelcontextprotocol":     {"node/internal/httpapi"},
 	"go.opentelemetry.io":                 {"client/tracing", "node/internal/server/otlp"},
-	"github.com/aws":                      {"node/internal/backup/s3"},
+	"github.com/aws":                      {"node/internal/backup/s3", "node/internal/httpapi/sqs/awswire"},
 	"github.com/HdrHistogram":             {"loadtest"},
 	"github.com/anishathalye/porcupine":   {"loadtest"},
 }

@@ -113,8 +113,10 @@ func kindOf(code string) kind {
 		k.status, k.jsonType = http.StatusForbidden, coralType+"UnrecognizedClientException"
 	case SignatureDoesNotMatch:
 		k.status, k.jsonType = http.StatusForbidden, coralType+"InvalidSignatureException"
-	case InvalidAction, MissingAction:
+	case InvalidAction:
 		k.jsonType = coralType + "UnknownOperationException"
+	case MissingAction:
+		k.status, k.jsonType = http.StatusNotFound, coralType+"UnknownOperationException"
 	case MalformedInput:
 		k.jsonType = coralType + "SerializationException"
 	case RequestEntityTooLarge:
