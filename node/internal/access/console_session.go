@@ -124,8 +124,13 @@ func damagedSession() *denial {
 }
 
 func sessionCipher(hash apikey.Hash, cluster meta.ClusterID) cipher.AEAD {
-	derive := hmac.New(sha256.New, hash[:])
-	derive.Write(append([]byte("waystation console session 1 "), cluster[:]...))
+	return deriveCipher(hash[:], append([]byte("waystation console session 1 "), cluster[:]...))
+}
+
+// deriveCipher returns AES-GCM, keyed with the HMAC of a text.
+func deriveCipher(hmacKey, text []byte) cipher.AEAD {
+	derive := hmac.New(sha256.New, hmacKey)
+	derive.Write(text)
 	block, _ := aes.NewCipher(derive.Sum(nil))     // cannot fail, because the key has a valid size
 	aead, _ := cipher.NewGCMWithRandomNonce(block) // cannot fail, because the cipher is AES
 	return aead

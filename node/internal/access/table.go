@@ -3,6 +3,7 @@ package access
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -34,6 +35,8 @@ type table struct {
 	webhooks map[string][]*Key // by stored repository name
 	limits   map[quota.AccountID]quota.Limits
 	lives    map[lifeID]*lifetime // of the valid secrets and keys, and of NoKey while that is admitted
+
+	sealedKeys map[[sha256.Size]byte][]byte // by the hash of the access key id; see signer.go
 }
 
 // secret is a key's current secret, or its previous secret after a rotation.
@@ -72,7 +75,7 @@ type builder struct {
 func buildTable(old *table, v *meta.View, fileKey *apikey.Hash, flagRequires bool, logger *slog.Logger) *table {
 	b := builder{old: old, now: time.Now(), table: &table{
 		revision: v.Access.Revision, fileKey: fileKey, byHash: map[apikey.Hash]secret{}, byTag: map[hashTag]apikey.Hash{}, byID: map[KeyID]*Key{},
-		webhooks: map[string][]*Key{}, limits: map[quota.AccountID]quota.Limits{}, lives: map[lifeID]*lifetime{},
+		webhooks: map[string][]*Key{}, limits: map[quota.AccountID]quota.Limits{}, lives: map[lifeID]*lifetime{}, sealedKeys: map[[sha256.Size]byte][]byte{},
 	}}
 	for _, r := range v.Access.List {
 		if err := b.addRecord(r, v); err != nil { // it then admits nobody
@@ -139,6 +142,8 @@ func (b *builder) addKey(k *Key) {
 	}
 	b.addSecret(s.GetPrevious(), secret{k, true})
 	b.addSecret(s.GetSecret(), secret{k, false})
+	b.addSigner(s.GetPreviousSigner())
+	b.addSigner(s.GetSigner())
 }
 
 func (b *builder) addSecret(hash []byte, s secret) {

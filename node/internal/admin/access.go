@@ -31,6 +31,11 @@ func (x *Access) PutAccess(ctx context.Context, p meta.PutAccess) (revision uint
 	return x.admin.Calls.PutAccess(ctx, p)
 }
 
+// AllowSigners implements keys.Cluster.
+func (x *Access) AllowSigners(ctx context.Context) error {
+	return x.admin.raiseClusterLevel(ctx, meta.FeatureQueues, "a key for SQS")
+}
+
 // NoteAccessUse implements access.Cluster.
 func (x *Access) NoteAccessUse(ctx context.Context, uses []meta.AccessUse) error {
 	return x.admin.Calls.NoteAccessUse(ctx, uses)

@@ -102,6 +102,7 @@ func runKeyCreate(ctx context.Context, cmd *command.Invocation) error {
 	f.StringSliceVar(&grant.Repos, "repos", nil, "limit publish and read to this comma-separated `LIST` of names and prefixes, such as 'api/*'; ! excludes")
 	f.StringSliceVar(&grant.Groups, "groups", nil, "comma-separated `LIST` of the groups for the permission work; '*' for all")
 	f.StringVar(&grant.Webhook, "webhook", "", "admit webhooks to the one repository in --repos by the signature of `PROVIDER`: github, gitlab, stripe or standard")
+	f.BoolVar(&grant.Sqs, "sqs", false, "also let clients of SQS sign with the key, and print it as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	secret, expires := f.secretFileFlag(&q.WebhookSecret), f.expiresFlag(&q.Expires, "when your own key does, if it is a namespace's")
 	limits := limitFlags(f.FlagSet, &q.Limits, "groups")
 	if err := f.parseKeyArgs(true); err != nil {
@@ -118,8 +119,11 @@ func runKeyCreate(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
+	if grant.GetSqs() && resp.GetAccessKeyId() == "" {
+		return fmt.Errorf("the node is too old for --sqs, and has created the key %s without it: revoke that key, and upgrade the nodes", keyTitle(resp.GetKey()))
+	}
 	noteLiteralPatterns(cmd.Err, grant.GetRepos(), grant.GetGroups())
-	return printChangedKey(cmd, resp, resp.GetSecret())
+	return printChangedKey(cmd, resp, secretText(resp.GetAccessKeyId(), resp.GetSecret()))
 }
 
 func runKeySet(ctx context.Context, cmd *command.Invocation) error {
@@ -157,7 +161,7 @@ func runKeyRotate(ctx context.Context, cmd *command.Invocation) error {
 	if err != nil {
 		return err
 	}
-	return printChangedKey(cmd, resp, resp.GetSecret())
+	return printChangedKey(cmd, resp, secretText(resp.GetAccessKeyId(), resp.GetSecret()))
 }
 
 // runKeyRevoke fails unless all nodes have confirmed.
@@ -230,6 +234,14 @@ func runKeyGenerate(_ context.Context, cmd *command.Invocation) error {
 type changedKey interface {
 	GetKey() *waystationv1.Key
 	GetUnconfirmed() []string
+}
+
+// secretText returns a secret as it is printed. A key for SQS becomes the two variables that the SDKs of AWS read.
+func secretText(accessKeyID, secret string) string {
+	if accessKeyID == "" {
+		return secret
+	}
+	return "AWS_ACCESS_KEY_ID=" + accessKeyID + "\nAWS_SECRET_ACCESS_KEY=" + secret
 }
 
 // printChangedKey prints only the secret to standard output, if there is one, so that it can be redirected
@@ -306,6 +318,9 @@ func grantText(g *waystationv1.Grant) string {
 	}
 	if len(g.GetGroups()) > 0 {
 		text += " groups=" + strings.Join(g.GetGroups(), ",")
+	}
+	if g.GetSqs() {
+		text += " (for SQS)"
 	}
 	return command.Printable(text)
 }

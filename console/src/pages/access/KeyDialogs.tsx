@@ -153,7 +153,8 @@ function ProviderSecret(props: { value: string; onChange: (text: string) => void
   );
 }
 
-function NewSecret({ name, secret, unconfirmed }: { name: string; secret?: string; unconfirmed: string[] }) {
+function NewSecret(props: { name: string; secret?: string; access_key_id?: string; unconfirmed: string[] }) {
+  const { name, secret, access_key_id: accessKeyId, unconfirmed } = props;
   return (
     <>
       {secret ? (
@@ -162,6 +163,12 @@ function NewSecret({ name, secret, unconfirmed }: { name: string; secret?: strin
             This is the secret of <b>{name}</b>. Copy it now: it cannot be shown again.
           </p>
           <Copyable label="secret">{secret}</Copyable>
+          {accessKeyId && (
+            <>
+              <p>Clients of SQS need this access key id with it, which is also shown only now.</p>
+              <Copyable label="access key id">{accessKeyId}</Copyable>
+            </>
+          )}
         </>
       ) : (
         <p>The key {name} has the provider's secret.</p>

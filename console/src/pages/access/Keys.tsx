@@ -94,6 +94,7 @@ function Grant({ of: key }: { of: Key }) {
     key.repos?.length && `repositories: ${key.repos.join(", ")}`,
     key.groups?.length && `groups: ${key.groups.join(", ")}`,
     key.webhook && `webhook: ${key.webhook}`,
+    key.sqs && "for SQS",
     ...(key.limits?.tier ? [`tier: ${key.limits.tier}`] : rates),
   ];
   return (

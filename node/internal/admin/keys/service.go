@@ -28,6 +28,8 @@ type Cluster interface {
 	// Confirm and PutAccess are as in access.Cluster.
 	Confirm(ctx context.Context) error
 	PutAccess(ctx context.Context, p meta.PutAccess) (revision uint64, err error)
+	// AllowSigners raises the feature level, so that every node can check the signatures of SQS.
+	AllowSigners(ctx context.Context) error
 	// AskNodes makes a call to all nodes, this one included, and waits briefly. It returns the answers by the
 	// nodes' names, with nil for a node that has not answered.
 	AskNodes(ctx context.Context, q *peerv1.AwaitAccessRequest) map[string]*peerv1.AwaitAccessResponse
@@ -61,6 +63,7 @@ func (s *Service) CreateKey(ctx context.Context, q *waystationv1.CreateKeyReques
 	if err != nil {
 		return nil, err
 	}
+	accessKeyID := setSigner(next, secret)
 	if err := applySettings(caller, next, q.GetLimits(), q.GetExpires()); err != nil {
 		return nil, err
 	}
@@ -68,9 +71,14 @@ func (s *Service) CreateKey(ctx context.Context, q *waystationv1.CreateKeyReques
 		if old != nil && old.Stored.GetRevokedMs() == 0 {
 			return nil, refuse.Invalid("name", "there is a key of this name: `key rotate` gives it a new secret, and `key revoke` frees the name")
 		}
+		if next.GetGrant().GetSqs() {
+			if err := s.cluster.AllowSigners(ctx); err != nil {
+				return nil, err
+			}
+		}
 		return next, s.dropRevoked(ctx, q)
 	})
-	return &waystationv1.CreateKeyResponse{Key: key, Secret: secret, Unconfirmed: unconfirmed}, err
+	return &waystationv1.CreateKeyResponse{Key: key, Secret: secret, AccessKeyId: accessKeyID, Unconfirmed: unconfirmed}, err
 }
 
 // UpdateKey changes a key's limits or expiry.
@@ -94,7 +102,7 @@ func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyReques
 	if overlap < 0 || overlap > maxOverlap {
 		return nil, refuse.Invalid("overlap", "must be 0 to 90 days")
 	}
-	var secret string
+	var secret, accessKeyID string
 	key, unconfirmed, err := s.change(ctx, q, false, func(old *access.Key) (*peerv1.StoredKey, error) {
 		next, err := editable(old)
 		if err != nil {
@@ -107,6 +115,7 @@ func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyReques
 		if secret, err = setSecret(next, q.GetWebhookSecret()); err != nil {
 			return nil, err
 		}
+		accessKeyID = setSigner(next, secret)
 		if err := applySettings(access.FromContext(ctx), next, nil, q.GetExpires()); err != nil {
 			return nil, err
 		}
@@ -115,7 +124,7 @@ func (s *Service) RotateKey(ctx context.Context, q *waystationv1.RotateKeyReques
 		}
 		return next, nil
 	})
-	return &waystationv1.RotateKeyResponse{Key: key, Secret: secret, Unconfirmed: unconfirmed}, err
+	return &waystationv1.RotateKeyResponse{Key: key, Secret: secret, AccessKeyId: accessKeyID, Unconfirmed: unconfirmed}, err
 }
 
 // RevokeKey makes a key invalid, and ends its open calls.

@@ -30,7 +30,7 @@ func normalGrant(g *waystationv1.Grant, cluster bool) (*waystationv1.Grant, erro
 	if err != nil {
 		return nil, err
 	}
-	out := &waystationv1.Grant{Groups: g.GetGroups(), Webhook: strings.ToLower(g.GetWebhook())}
+	out := &waystationv1.Grant{Groups: g.GetGroups(), Webhook: strings.ToLower(g.GetWebhook()), Sqs: g.GetSqs()}
 	if err := cmp.Or(api.CheckNewPatterns("repos", g.GetRepos()), api.CheckNewPatterns("groups", g.GetGroups())); err != nil {
 		return nil, err
 	}
@@ -72,6 +72,9 @@ func checkWebhook(g *waystationv1.Grant, allow access.Permissions) error {
 	if !slices.Contains(webhook.Providers(), webhook.Provider(g.GetWebhook())) {
 		return refuse.Invalid("webhook", fmt.Sprintf("%.40q is unknown: want github, gitlab, stripe or standard", g.GetWebhook()))
 	}
+	if g.GetSqs() {
+		return refuse.Invalid("sqs", "a webhook's key cannot sign requests of SQS: create two keys")
+	}
 	if allow&^access.Publish != 0 {
 		return refuse.Invalid("allow", "a webhook's key can only publish: leave the permissions out")
 	}
@@ -104,6 +107,15 @@ func setSecret(k *peerv1.StoredKey, given string) (text string, _ error) {
 		k.Secret = []byte(text)
 	}
 	return text, nil
+}
+
+// setSigner gives the new secret of a key for SQS an access key id, and returns the id. It does nothing for other keys.
+func setSigner(k *peerv1.StoredKey, secret string) (accessKeyID string) {
+	if k.GetGrant().GetSqs() {
+		k.PreviousSigner = k.GetSigner()
+		accessKeyID, k.Signer = access.NewSigner(secret)
+	}
+	return accessKeyID
 }
 
 // applySettings changes a key's limits and expiry. For a namespace's admin, the result must not exceed the
