@@ -116,7 +116,10 @@ func (c *Calls) admitGRPC(ctx context.Context, rule *access.Rule, credentials cr
 	if p, ok := peer.FromContext(ctx); ok {
 		local = p.LocalAddr
 	}
-	caller := NewCaller(c.gate, rule, local, metadata.ValueFromIncomingContext(ctx, "x-forwarded-for"))
+	var caller *access.Caller // nil for the node itself
+	if ctx.Value(asNodeKey{}) == nil {
+		caller = NewCaller(c.gate, rule, local, metadata.ValueFromIncomingContext(ctx, "x-forwarded-for"))
+	}
 	authorization, namespaces := credentials(ctx)
 	if caller != nil {
 		if err := caller.Identify(ctx, authorization); err != nil {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/internal/protocol/codec"
+	"github.com/waystation/waystation/node/internal/access"
 )
 
 // Local makes unary calls inside the node, on behalf of a client. It runs the handlers of the gRPC server, so a call is
@@ -18,6 +19,7 @@ import (
 type Local struct {
 	codec    *codec.Codec
 	handlers map[string]grpc.StreamHandler // keyed by the full gRPC method name
+	asNode   bool
 }
 
 // NewLocal returns a Local that invokes the given Calls.
@@ -26,6 +28,13 @@ func NewLocal(calls *Calls) *Local {
 	NewGRPC(calls, 0).Register(l) // the requests are in memory already, so they need no read permits
 	return l
 }
+
+// AsNode returns a Local whose calls have the node's own authority: they need no key, and have no limits and no audit.
+// The incoming metadata of a call's context only names the namespace.
+func (l *Local) AsNode() *Local { return &Local{codec: l.codec, handlers: l.handlers, asNode: true} }
+
+// asNodeKey marks the context of a call that has the node's own authority.
+type asNodeKey struct{}
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (l *Local) RegisterService(desc *grpc.ServiceDesc, _ any) {
@@ -39,6 +48,9 @@ func (l *Local) Invoke(ctx context.Context, method string, request, response any
 	handler := l.handlers[method]
 	if handler == nil {
 		return ErrNoRule()
+	}
+	if l.asNode {
+		ctx = context.WithValue(access.NewContext(ctx, nil), asNodeKey{}, true)
 	}
 	return GRPCError(handler(nil, &localStream{ctx: ctx, codec: l.codec, request: request, response: response, options: options}))
 }

@@ -118,7 +118,7 @@ func (h *Handler) identify(w http.ResponseWriter, r *http.Request, caller *acces
 		return withWebhookHint(caller.Identify(r.Context(), nil))
 	}
 	return caller.IdentifyWebhook(keys, r.Header, func() ([]byte, error) {
-		body, release, err := h.readUnverified(w, r.WithContext(access.NewContext(r.Context(), caller)), caller.Source())
+		body, release, err := h.readUnverified(w, r.WithContext(access.NewContext(r.Context(), caller)), caller.Source(), int64(h.calls.Limits().Content))
 		if err != nil {
 			release()
 			return nil, err

@@ -112,6 +112,11 @@ func browserUsesTLS(r *http.Request) bool {
 	if origin := r.Header.Get("Origin"); strings.HasPrefix(origin, "http") { // behind a proxy, the connection does not show the browser's scheme
 		return strings.HasPrefix(origin, "https:")
 	}
+	return clientUsesTLS(r)
+}
+
+// clientUsesTLS reports whether the client has connected with TLS, to this node or to a proxy.
+func clientUsesTLS(r *http.Request) bool {
 	conn := connOf(r)
 	return conn != nil && conn.UsesTLS() || strings.HasPrefix(r.Header.Get("X-Forwarded-Proto"), "https")
 }

@@ -5,4 +5,6 @@
 // calls.go can serve any described route. So a new call needs no code here. Publishing (publish.go, webhook.go) and the workers'
 // calls (work.go) have their own request parsers. These are faster, and report a separate error for each element of a list.
 // packet.go reads a packet's fields. A packet is encoded once, into the bytes that a gRPC client would have sent.
+//
+// The port also serves MCP (mcp.go) and the protocols of SQS (sqs.go).
 package httpapi

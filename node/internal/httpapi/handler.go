@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/actors/refuse"
@@ -22,6 +23,7 @@ import (
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/api"
 	"github.com/waystation/waystation/node/internal/console"
+	"github.com/waystation/waystation/node/internal/httpapi/sqs"
 	"github.com/waystation/waystation/node/internal/httpapi/webhook"
 )
 
@@ -32,6 +34,8 @@ type Config struct {
 	Health  *api.Health
 	Gate    *access.Gate // admits each call, even while the node is starting
 	Logger  *slog.Logger
+	// Registerer gets the handler's own metrics. It may be nil.
+	Registerer prometheus.Registerer
 	// GroupMetrics returns the handler for the metrics of a group's remaining work, by its stored name.
 	GroupMetrics func(group string) http.Handler
 	// ToolWaits lists this node's waiting MCP tool calls. CancelToolCall cancels such a call on any node. Set both fields or neither.
@@ -69,6 +73,9 @@ type Handler struct {
 	profiles   *pathEndpoints            // nil unless the node listens on loopback
 	mcpServer  func() http.Handler       // returns the MCP handler, which is built on the first call
 
+	sqs         func() sqsService // is built on the first call too
+	sqsRequests *prometheus.CounterVec
+
 	// These fields limit the memory of webhooks whose signature is not checked yet (see unverified.go).
 	unverifiedBudget, wholeBudget     *api.ByteBudget
 	unverifiedShares, waitingWebhooks api.Shares[netip.Addr]
@@ -94,6 +101,10 @@ func New(calls *api.Calls, cfg Config) *Handler {
 	h.origins = originPolicy{trusted: cfg.TrustedOrigins, ownHosts: []string{hostOf(cfg.Listen), hostOf(cfg.Advertise)}}
 	h.gzip = newGzipCodec()
 	h.mcpServer = sync.OnceValue(h.newMCPServer)
+	h.sqs, h.sqsRequests = sync.OnceValue(func() sqsService { return sqs.New(h.sqsConfig()) }), newSQSRequests()
+	if cfg.Registerer != nil {
+		cfg.Registerer.MustRegister(h.sqsRequests)
+	}
 	h.addRoutes()
 	return h
 }
@@ -127,10 +138,14 @@ func WithOverLimit(ctx context.Context) context.Context {
 
 func overConnectionLimit(ctx context.Context) bool { return ctx.Value(overLimitKey{}) != nil }
 
-// ServeHTTP serves one request. All errors are written as JSON.
+// ServeHTTP serves one request. All errors are written as JSON, except to clients of SQS.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if overConnectionLimit(r.Context()) {
 		w.Header().Set("Connection", "close")
+	}
+	if h.isSQS(r) {
+		h.serveSQS(w, r)
+		return
 	}
 	switch err := h.serve(w, r); {
 	case err == nil:

@@ -73,7 +73,7 @@ func TestUnverifiedWebhookHoldsOnlyWhatHasArrived(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		h, stranger := newFixture().http, netip.MustParseAddr("127.0.0.2")
 		read := func(from netip.Addr, body io.Reader) (int, func(), error) {
-			got, release, err := h.readUnverified(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", body), from)
+			got, release, err := h.readUnverified(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", body), from, int64(h.calls.Limits().Content))
 			return len(got), release, err
 		}
 		slow, sender := io.Pipe()

@@ -68,7 +68,7 @@ func (h *Handler) serveMCP(w http.ResponseWriter, r *http.Request, p requestPara
 	}
 	wanted, cancel := h.followCancellations(w, r, body)
 	defer cancel()
-	inner := r.Clone(context.WithValue(toolContext(r, p.namespaces), httpContextKey{}, wanted))
+	inner := r.Clone(context.WithValue(localContext(r, r.Header["Authorization"], p.namespaces), httpContextKey{}, wanted))
 	inner.Header.Set("Accept", "application/json, text/event-stream") // the SDK requires both types, although it answers in JSON
 	inner.Body = io.NopCloser(bytes.NewReader(body))
 	response := &bufferedResponse{header: http.Header{}}
@@ -121,12 +121,12 @@ func checkMCP(body []byte) error {
 // httpContextKey stores the HTTP request's context inside a tool's context, so that the tool can end when the client disconnects or cancels.
 type httpContextKey struct{}
 
-// toolContext returns a context that holds the request's credentials and connection, in the form that api.Local needs.
-func toolContext(r *http.Request, namespaces []string) context.Context {
+// localContext returns a context that holds a request's credentials and connection, in the form that api.Local needs.
+func localContext(r *http.Request, authorization, namespaces []string) context.Context {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	ctx := peer.NewContext(r.Context(), &peer.Peer{LocalAddr: local})
 	return metadata.NewIncomingContext(ctx, metadata.MD{
-		"authorization": r.Header["Authorization"], "x-forwarded-for": r.Header["X-Forwarded-For"], namespace.MetadataKey: namespaces,
+		"authorization": authorization, "x-forwarded-for": r.Header["X-Forwarded-For"], namespace.MetadataKey: namespaces,
 	})
 }
 
@@ -168,10 +168,8 @@ func (c toolCalls) Invoke(ctx context.Context, method string, request, response 
 	case codes.Internal:
 		c.h.logInternal(api.ErrorOf(err))
 	case codes.Unavailable:
-		select {
-		case <-c.h.cfg.Health.Draining():
+		if c.h.isDraining() {
 			return errToolDraining
-		default:
 		}
 	}
 	return err

@@ -66,6 +66,22 @@ func (o *originPolicy) checkKeyless(r *http.Request) error {
 			"sign in, use https or the node's IP address, or add it to --trusted-origins", origin)}
 }
 
+// checkKeylessChange is checkKeyless for a request that makes changes even as a GET, as in the Query protocol of SQS.
+//
+// Over plain HTTP, the GET of an image or a link may have neither Origin nor Sec-Fetch-Site, but it has a browser's User-Agent. A
+// script can change that header only for its own origin. So the host must not be a name that another site could own.
+func (o *originPolicy) checkKeylessChange(r *http.Request) error {
+	if r.Method != http.MethodGet {
+		return o.checkKeyless(r)
+	}
+	conn := connOf(r)
+	ownHost := conn != nil && conn.UsesTLS() || o.isOwnHost(hostOf(r.Host)) || slices.Contains(o.trusted, "http://"+r.Host)
+	if err := o.checkSame(r); err != nil || ownHost && !strings.HasPrefix(r.UserAgent(), "Mozilla/") {
+		return err
+	}
+	return &refuse.Refusal{Code: refuse.CodePermissionDenied, Message: "this GET has no key, and could be from another site's web page: use POST, or sign it with a key"}
+}
+
 func (o *originPolicy) isOwnHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true

@@ -13,7 +13,7 @@ import (
 	"github.com/waystation/waystation/node/internal/api"
 )
 
-// Anybody can send a webhook, so bodies with an unchecked signature have two separate memory budgets. A body takes memory from the
+// Anybody can send a webhook or a request of SQS, so bodies with an unchecked signature have two separate memory budgets. A body takes memory from the
 // first budget as its bytes arrive, so a stalled request holds little memory. But a burst can fill that budget with partial bodies,
 // none of which can finish. So if the first budget is full, a body waits until its whole length fits into the second budget. One
 // address may use a quarter of each budget.
@@ -42,15 +42,14 @@ type unverifiedHold struct {
 	whole bool // true if the reservation is in wholeBudget
 }
 
-// readUnverified reads the body of a webhook whose signature is not checked yet. It waits for memory until the
+// readUnverified reads a body of at most limit bytes, whose signature is not checked yet. It waits for memory until the
 // deadline of the request's caller. The returned function must be called once, even after an error.
-func (h *Handler) readUnverified(w http.ResponseWriter, r *http.Request, from netip.Addr) (body []byte, release func(), err error) {
+func (h *Handler) readUnverified(w http.ResponseWriter, r *http.Request, from netip.Addr, limit int64) (body []byte, release func(), err error) {
 	hold := &unverifiedHold{h: h, route: webhookRoute{from, r.RequestURI}}
 	release = func() {
 		hold.release()
 		h.unverifiedLine.serve()
 	}
-	limit := int64(h.calls.Limits().Content)
 	if r.ContentLength > limit {
 		return nil, release, bodyTooLarge("content", limit)
 	}
@@ -64,7 +63,7 @@ func (h *Handler) readUnverified(w http.ResponseWriter, r *http.Request, from ne
 		if len(body) == cap(body) {
 			next := min(max(2*int64(len(body)), firstUnverifiedBytes), size)
 			if !hold.growTo(next) && !hold.await(access.FromContext(r.Context()).Deadline(), next, size) {
-				return nil, release, h.calls.RefuseOverload(refuse.ReasonHTTPMemory, "webhooks that are not verified yet", h.unverifiedBudget, next)
+				return nil, release, h.calls.RefuseOverload(refuse.ReasonHTTPMemory, "requests that are not verified yet", h.unverifiedBudget, next)
 			}
 			body = append(make([]byte, 0, next), body...)
 		}

@@ -90,6 +90,7 @@ type instance struct {
 	security   *security
 	traces     *otlp.Exporter // nil if tracing is off
 	servers    *apiServers
+	http       *httpapi.Handler // the latest handler of the HTTP port
 	bootstrap  *bootstrapper
 	node       *node
 	ports      *ports
@@ -231,11 +232,13 @@ func (in *instance) httpHandler(calls *api.Calls) http.Handler {
 	c.TrustedOrigins, _ = in.cfg.Security.Origins() // Validate has checked them
 	if calls != nil {
 		c.ToolWaits, c.CancelToolCall = &in.node.toolWaits, in.node.cancelToolCall
+		c.Registerer = in.registry
 	}
 	if in.cfg.Console {
 		c.Console = console.Embedded()
 	}
-	return in.bootstrap.withMembership(httpapi.New(calls, c))
+	in.http = httpapi.New(calls, c)
+	return in.bootstrap.withMembership(in.http)
 }
 
 // groupMetrics returns the handler for the metrics of one group's remaining work. The node must be open.

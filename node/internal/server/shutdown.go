@@ -117,5 +117,6 @@ func (in *instance) stopAfterFailure(cause error) error {
 func (in *instance) stopNode(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
+	in.http.Close()
 	return errors.Join(in.bootstrap.close(in.node.member), in.node.stop(ctx))
 }
