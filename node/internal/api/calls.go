@@ -92,7 +92,7 @@ func (c *Calls) PullEncoded(ctx context.Context, q *waystationv1.PullRequest) (*
 	defer done()
 	cfg := delivery.PullConfig{
 		Group: q.GetGroup(), Max: q.GetMax(), WaitMs: q.GetWaitMs(), LeaseMs: q.GetLeaseMs(), Worker: q.GetWorker(), Variant: q.GetVariant(),
-		MustExist: caller.Key() != nil,
+		MustExist: caller.Key() != nil || ctx.Value(existingGroupsKey{}) != nil,
 	}
 	list, err := c.delivery.Pull(waitCtx, cfg)
 	if err != nil {

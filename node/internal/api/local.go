@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/waystation/waystation/internal/protocol/codec"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/internal/access"
 )
 
@@ -26,6 +27,7 @@ type Local struct {
 func NewLocal(calls *Calls) *Local {
 	l := &Local{codec: calls.codec, handlers: map[string]grpc.StreamHandler{}}
 	NewGRPC(calls, 0).Register(l) // the requests are in memory already, so they need no read permits
+	l.handlers[waystationv1.Waystation_PublishStream_FullMethodName] = calls.admitStream(waystationv1.Waystation_Publish_FullMethodName, headerCredentials, calls.publishOneFrame)
 	return l
 }
 
@@ -35,6 +37,14 @@ func (l *Local) AsNode() *Local { return &Local{codec: l.codec, handlers: l.hand
 
 // asNodeKey marks the context of a call that has the node's own authority.
 type asNodeKey struct{}
+
+// existingGroupsKey marks a context whose pulls create no group.
+type existingGroupsKey struct{}
+
+// WithExistingGroups returns a context in which a pull fails if its group does not exist, even without a key.
+func WithExistingGroups(ctx context.Context) context.Context {
+	return context.WithValue(ctx, existingGroupsKey{}, true)
+}
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (l *Local) RegisterService(desc *grpc.ServiceDesc, _ any) {
@@ -55,7 +65,7 @@ func (l *Local) Invoke(ctx context.Context, method string, request, response any
 	return GRPCError(handler(nil, &localStream{ctx: ctx, codec: l.codec, request: request, response: response, options: options}))
 }
 
-// NewStream fails, because Local has only unary calls.
+// NewStream fails, because Local has only unary calls. NewFrameStream stands in for a PublishStream.
 func (*Local) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, fmt.Errorf("call %s inside the node: streams are not supported", method)
 }

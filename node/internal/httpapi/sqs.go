@@ -121,6 +121,11 @@ func (h *Handler) isDraining() bool {
 	}
 }
 
+// NewStream implements grpc.ClientConnInterface. Package sqs opens streams only to publish.
+func (c sqsCalls) NewStream(ctx context.Context, _ *grpc.StreamDesc, _ string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	return api.NewFrameStream(ctx, c), nil
+}
+
 // sqsActions lists the values of a metric's label. Clients could otherwise create any number of series.
 var sqsActions = []string{
 	"SendMessageBatch", "ReceiveMessage", "DeleteMessageBatch", "SendMessage", "DeleteMessage", "ChangeMessageVisibility", "ChangeMessageVisibilityBatch",

@@ -45,7 +45,9 @@ func isReservedName(name string) bool {
 }
 
 func checkAttributeName(name string) error {
-	other := func(c rune) bool { return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("_-.", c) }
+	other := func(c rune) bool {
+		return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("_-.", c)
+	}
 	switch {
 	case name == "" || utf8.RuneCountInString(name) > maxAttributeName:
 		return invalid("Message (user) attribute names must be 1 to 256 characters long.")
