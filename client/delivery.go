@@ -15,7 +15,7 @@ import (
 type Delivery struct {
 	RepoID   string
 	PacketID string
-	// Sequence is the packet's number within its repository, from 1.
+	// Sequence is the packet's number within its repository, normally from 1.
 	Sequence uint64
 	Priority Priority
 	// Attempt is the number of this attempt, from 1.
@@ -56,6 +56,9 @@ type Delivery struct {
 	// Origin names the original of a packet that a mirror has copied. Root names the packet that began
 	// a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE.
 	Origin, Root string
+	// IDWindow and ForgetIdle are the sender's Packet.IDWindow and Packet.ForgetIdle.
+	IDWindow   time.Duration
+	ForgetIdle bool
 	// Superseded is the number of earlier waiting packets that were skipped in favour of this packet
 	// (see GroupSettings.NewestBy). SupersededMetadata is the metadata of the oldest of them.
 	Superseded         uint64
@@ -194,6 +197,7 @@ func (d *parsedDelivery) parsePacket(raw []byte) error {
 	d.Priority, d.ContentEncoding = Priority(p.Priority), ContentEncoding(p.Encoding)
 	d.crc, d.hasCRC = p.CRC, p.HasCRC
 	d.Cost, d.Depth = p.Cost, p.Depth
+	d.IDWindow, d.ForgetIdle = millis(p.IDWindowMs), p.ForgetIdle
 	if p.Inherits {
 		from := wire.ProvenanceOf(raw)
 		d.Origin, d.Root = string(from.Origin), string(from.Root)

@@ -16,11 +16,14 @@ import (
 type featureLevels struct {
 	supported atomic.Bool // all nodes support the level; the cluster switches to it when a sender first needs it
 	inUse     atomic.Bool
+	queues    atomic.Bool // all nodes support wire.LevelQueues
 }
 
 // checkSupport returns an error if p uses a field that an older node in the cluster would silently ignore.
 func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 	switch {
+	case p.IDWindow != 0 || p.ForgetIdle:
+		return c.requireLevel(ctx, &c.levels.queues, wire.LevelQueues, "a packet with IDWindow or ForgetIdle", "update all nodes")
 	case p.Unordered:
 		return c.requireSupport(ctx, "an unordered packet")
 	case p.IDByContent:
@@ -32,16 +35,16 @@ func (c *Client) checkSupport(ctx context.Context, p *Packet) error {
 // requireSupport returns an error unless all nodes are new enough for the feature. It blocks to ask
 // the relay, unless an earlier call has confirmed the support.
 func (c *Client) requireSupport(ctx context.Context, feature string) error {
-	return c.requireLevel(ctx, &c.levels.supported, feature, "update all nodes")
+	return c.requireLevel(ctx, &c.levels.supported, wire.LevelCostly, feature, "update all nodes")
 }
 
 // requireInUse returns an error unless the cluster has already switched the feature on. A sender's
 // first use of a feature switches it on, but a worker's does not.
 func (c *Client) requireInUse(ctx context.Context, feature string) error {
-	return c.requireLevel(ctx, &c.levels.inUse, feature, "update all nodes, then run `waystation upgrade`")
+	return c.requireLevel(ctx, &c.levels.inUse, wire.LevelCostly, feature, "update all nodes, then run `waystation upgrade`")
 }
 
-func (c *Client) requireLevel(ctx context.Context, reached *atomic.Bool, feature, remedy string) error {
+func (c *Client) requireLevel(ctx context.Context, reached *atomic.Bool, level int, feature, remedy string) error {
 	if reached.Load() {
 		return nil
 	}
@@ -50,7 +53,7 @@ func (c *Client) requireLevel(ctx context.Context, reached *atomic.Bool, feature
 	case reached.Load():
 		return nil
 	case err == nil || ErrorCode(err) == CodeUnimplemented:
-		return &Error{Code: CodeUnimplemented, Message: fmt.Sprintf("%s needs the cluster's feature level %d: %s", feature, wire.LevelCostly, remedy)}
+		return &Error{Code: CodeUnimplemented, Message: fmt.Sprintf("%s needs the cluster's feature level %d: %s", feature, level, remedy)}
 	case ctx.Err() != nil:
 		return errors.Join(&Error{Code: CodeUnavailable, Message: "not sent: no node has reported the cluster's feature level"}, err)
 	}
@@ -64,6 +67,9 @@ func (c *Client) fetchLevels(ctx context.Context, s waystationv1.WaystationClien
 	}
 	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= wire.LevelCostly {
 		c.levels.supported.Store(true)
+	}
+	if max(resp.GetFeatureLevel(), resp.GetSupportedFeatureLevel()) >= wire.LevelQueues {
+		c.levels.queues.Store(true)
 	}
 	if resp.GetFeatureLevel() >= wire.LevelCostly {
 		c.levels.inUse.Store(true)

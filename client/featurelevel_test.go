@@ -26,6 +26,7 @@ func TestNothingIsSentThatAnOlderNodeWouldIgnore(t *testing.T) {
 		for name, call := range map[string]func() error{
 			"unordered":     func() error { return testkit.ErrorOf(s.Publish(ctx, &Packet{RepoID: "r", Unordered: true})) },
 			"id by content": func() error { return testkit.ErrorOf(s.Call(ctx, &Packet{RepoID: "r", IDByContent: true}, "g")) },
+			"forget idle":   func() error { return testkit.ErrorOf(s.Publish(ctx, &Packet{RepoID: "r", ForgetIdle: true})) },
 			"cancel":        func() error { return testkit.ErrorOf(s.CancelInGroup(ctx, "r", 1, "g")) },
 			"newest":        func() error { return testkit.ErrorOf(s.CreateGroup(ctx, "g", GroupSettings{NewestBy: new("repo")})) },
 			"period": func() error {

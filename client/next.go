@@ -44,7 +44,11 @@ func (d *Delivery) Then(packets ...Packet) error {
 	if w := d.worker; w != nil && len(packets) > 0 {
 		ctx, cancel := context.WithTimeout(w.handlerCtx, levelTimeout)
 		defer cancel()
-		if err := w.c.requireInUse(ctx, "a next packet"); err != nil {
+		err := w.c.requireInUse(ctx, "a next packet")
+		for i := 0; i < len(packets) && err == nil; i++ {
+			err = w.c.checkSupport(ctx, &packets[i])
+		}
+		if err != nil {
 			return Uncharged(fmt.Errorf("add next packet: %w", err))
 		}
 	}

@@ -93,6 +93,12 @@ type Packet struct {
 	// and Metadata. PacketID must then be empty. A repeated [Client.Call] is answered from the stored
 	// result. [WithCompression] does not compress such a packet, so that all senders get the same id.
 	IDByContent bool
+	// IDWindow, from a second to 7 days, makes the id last for exactly this long after the packet's acceptance, even if the
+	// packet waits longer. It replaces the dedup window. An unordered packet or a [Client.Call] that is resent later is stored again.
+	IDWindow time.Duration
+	// If ForgetIdle is true in a repository's first packet, the relay forgets the repository once it has no packets, and its
+	// ids, results and producers have expired. Its sequences never repeat, but need not start at 1.
+	ForgetIdle bool
 	// Origin and Root are only for programs that copy packets between clusters. Origin names the original packet, and Root
 	// the packet that began a chain of [Delivery.Then] calls. Both have the form CLUSTER/SEQUENCE.
 	Origin, Root string
@@ -107,6 +113,7 @@ func (p *Packet) copyTo(f *wire.PacketFields) {
 		DeliverAfter: p.DeliverAfter.Truncate(time.Millisecond),
 		CreatedAt:    p.CreatedAt, Traceparent: p.Traceparent,
 		Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent, Origin: p.Origin, Root: p.Root,
+		IDWindow: p.IDWindow.Truncate(time.Millisecond), ForgetIdle: p.ForgetIdle,
 		HasCRC: true, CRC: crc32.Checksum(p.Content, castagnoli),
 	}
 }
@@ -130,6 +137,7 @@ func packetFrom(p *waystationv1.CodePacket) Packet {
 		Kind: p.GetKind(), TimeToLive: p.GetTimeToLive().AsDuration(), DeliverAfter: p.GetDeliverAfter().AsDuration(),
 		CreatedAt: timeFrom(p.GetCreatedAt()), Traceparent: p.GetTraceparent(),
 		Cost: p.GetCost(), Origin: string(p.GetOrigin()), Root: string(p.GetRoot()),
+		IDWindow: p.GetIdWindow().AsDuration(), ForgetIdle: p.GetForgetIdle(),
 	}
 }
 
@@ -193,6 +201,10 @@ func (p *Packet) checkScalars() error {
 		return invalidArgument("deliver_after", "must be shorter than time_to_live")
 	case p.IDByContent && p.PacketID != "":
 		return invalidArgument("packet_id", "is set together with IDByContent: remove one of them")
+	case p.IDWindow != 0 && !wire.IsIDWindow(p.IDWindow.Milliseconds()):
+		return invalidArgument("id_window", fmt.Sprintf("%v is not from 1 second to 7 days", p.IDWindow))
+	case p.IDWindow != 0 && p.PacketID == "" && !p.IDByContent && !p.Unordered:
+		return invalidArgument("id_window", "needs an id: set PacketID or IDByContent")
 	case p.Unordered && len(p.RepoID) > maxUnorderedRepoID:
 		return invalidArgument("repo_id", fmt.Sprintf("%d bytes, at most %d for an unordered packet", len(p.RepoID), maxUnorderedRepoID))
 	}
@@ -204,7 +216,7 @@ type Receipt struct {
 	// RepoID is the packet's repository. If the packet is unordered, the name includes the suffix (see Packet.Unordered).
 	RepoID   string
 	PacketID string
-	// Sequence is the packet's number within its repository, from 1.
+	// Sequence is the packet's number within its repository, normally from 1.
 	Sequence uint64
 	// Duplicate reports that a packet with this id or position was already stored. Sequence then
 	// refers to that packet. The client's own resends can also set it.

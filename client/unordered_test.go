@@ -57,6 +57,8 @@ func TestUnorderedPacketsShareALaneForEachPartition(t *testing.T) {
 func TestPacketModesAreChecked(t *testing.T) {
 	for want, p := range map[string]Packet{
 		"packet_id: is set together with IDByContent": {RepoID: "r", PacketID: "id", IDByContent: true},
+		"5ms is not from 1 second to 7 days":          {RepoID: "r", PacketID: "id", IDWindow: 5 * time.Millisecond},
+		"id_window: needs an id":                      {RepoID: "r", IDWindow: time.Minute},
 		"at most 469 for an unordered packet":         {RepoID: strings.Repeat("r", 470), Unordered: true},
 	} {
 		mentions(t, fmt.Sprint(p.check()), want)

@@ -229,6 +229,7 @@ func (pl *partitionLeader) encodeResult(ref repository.Ref, result []byte) []byt
 	}
 	if err == nil {
 		x.Kind, x.ID, x.ContentCRC = packet.Kind, packet.ID, packet.CRC
+		x.IDHasWindow = packet.IDWindowMs != 0 && repository.Read(pl.partition, (*repository.View).AllowsIDWindows)
 	} else if !errors.Is(err, applied.ErrGone) {
 		pl.service.log.Error("read settled packet", "partition", pl.partition.ID(), "error", err)
 	}

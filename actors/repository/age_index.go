@@ -22,7 +22,7 @@ const maxAgeNames = 4096
 
 // addToAgeIndex adds a repository to the index at the current log time.
 func (m *Machine) addToAgeIndex(r *state.Repo) {
-	if m.state.IsUnordered(r) {
+	if r.ForgetIdle || m.state.IsUnordered(r) {
 		r.AgeIndexMs, m.vbuf = m.state.LogTimeMs, record.AppendBytes(m.vbuf[:0], r.ID)
 		m.storeAgeRecordAs(unorderedAgeID(r), m.state.NamespaceOf(r), r.AgeIndexMs, m.vbuf)
 		return

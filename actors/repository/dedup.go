@@ -82,12 +82,16 @@ func (m *Machine) rememberID(repo string, id []byte, x record.ID) {
 // record may remain in another bucket, and a lookup uses the latest one.
 func (m *Machine) replaceID(repo string, id []byte, x record.ID, oldMs int64) {
 	x.AtMs = max(x.AtMs, oldMs+1)
-	m.keepBucketUntil(m.writeID(repo, id, x), x.AtMs+m.state.DedupWindowMs(repo))
+	m.keepBucketUntil(m.writeID(repo, id, x), x.ExpiryMs(m.state.DedupWindowMs(repo)))
 }
 
 // writeID stores an id, and returns its bucket.
-func (m *Machine) writeID(repo string, id []byte, x record.ID) *state.DedupBucket {
-	b := m.bucketForID(m.state.FindNamespace(namespace.Of(repo)), x.AtMs)
+func (m *Machine) writeID(repo string, id []byte, x record.ID) (b *state.DedupBucket) {
+	if ns := m.state.FindNamespace(namespace.Of(repo)); x.UntilMs != 0 {
+		b = m.timedBucket(ns, x.UntilMs)
+	} else {
+		b = m.bucketForID(ns, x.AtMs)
+	}
 	key := m.state.Keys.ID(b.ID, repo, id)
 	m.eff.set(key, m.encodeIDRecord(x))
 	m.addToBucketFilter(b, state.HashKeySuffix(key[record.IDHashOffset:]))

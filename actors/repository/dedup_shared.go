@@ -13,6 +13,9 @@ import (
 // need no more buckets and filters than a few. A shared bucket belongs to a class: it takes only
 // records that are kept for about the class's lifetime. So a short dedup window never waits for a long
 // one, nor for a result. Each namespace lists the buckets that it has written to, and reads only those.
+//
+// Timed buckets (record.Bucket.Timed) have classes of their own, which the default namespace uses too. They are dropped
+// without being read, however many packets wait.
 
 const (
 	// maxExactClasses is how many classes may exist before a further dedup window is rounded up, like
@@ -56,10 +59,10 @@ func (m *Machine) classOfWindow(windowMs int64) int64 {
 
 // openBucket returns the bucket that takes a class's records now, and adds it to the namespace's list.
 // The pointer is valid until the next call.
-func (m *Machine) openBucket(ns *state.Namespace, classMs int64) *state.DedupBucket {
-	b := m.newestBucket(classMs)
+func (m *Machine) openBucket(ns *state.Namespace, classMs int64, timed bool) *state.DedupBucket {
+	b := m.newestBucket(classMs, timed)
 	if b == nil || b.EndMs <= m.state.LogTimeMs {
-		b = m.rollClass(classMs)
+		b = m.rollClass(classMs, timed)
 	}
 	if !slices.Contains(ns.Buckets, b.ID) {
 		ns.Buckets = slices.DeleteFunc(ns.Buckets, func(id uint32) bool { return m.state.SharedBucket(id) == nil })
@@ -70,9 +73,9 @@ func (m *Machine) openBucket(ns *state.Namespace, classMs int64) *state.DedupBuc
 	return b
 }
 
-func (m *Machine) newestBucket(classMs int64) *state.DedupBucket {
+func (m *Machine) newestBucket(classMs int64, timed bool) *state.DedupBucket {
 	for i := len(m.state.SharedBuckets) - 1; i >= 0; i-- {
-		if b := &m.state.SharedBuckets[i]; b.ClassMs == classMs {
+		if b := &m.state.SharedBuckets[i]; b.ClassMs == classMs && b.Timed == timed {
 			return b
 		}
 	}
@@ -80,10 +83,10 @@ func (m *Machine) newestBucket(classMs int64) *state.DedupBucket {
 }
 
 // rollClass opens a class's next bucket. If the class has too many, it extends the newest instead.
-func (m *Machine) rollClass(classMs int64) *state.DedupBucket {
+func (m *Machine) rollClass(classMs int64, timed bool) *state.DedupBucket {
 	count, expected := 0, 0
 	for i := range m.state.SharedBuckets {
-		if b := &m.state.SharedBuckets[i]; b.ClassMs == classMs {
+		if b := &m.state.SharedBuckets[i]; b.ClassMs == classMs && b.Timed == timed {
 			if count++; b.Bloom != nil {
 				expected = b.Bloom.Keys
 			}
@@ -91,11 +94,11 @@ func (m *Machine) rollClass(classMs int64) *state.DedupBucket {
 	}
 	if count < maxClassBuckets {
 		m.state.SharedBuckets = append(m.state.SharedBuckets, state.DedupBucket{
-			Bucket: record.Bucket{ID: m.state.Stats.NextBucket, ClassMs: classMs, StartMs: m.state.LogTimeMs}, KeyFilter: state.KeyFilter{Bloom: state.NewBloom(expected), Complete: true},
+			Bucket: record.Bucket{ID: m.state.Stats.NextBucket, ClassMs: classMs, Timed: timed, StartMs: m.state.LogTimeMs}, KeyFilter: state.KeyFilter{Bloom: state.NewBloom(expected), Complete: true},
 		})
 		m.state.Stats.NextBucket, m.statsDirty = m.state.Stats.NextBucket+1, true
 	}
-	b := m.newestBucket(classMs)
+	b := m.newestBucket(classMs, timed)
 	b.EndMs = m.state.LogTimeMs + (classMs+maxBuckets-2)/(maxBuckets-1)
 	b.UntilMs = max(b.UntilMs, b.EndMs)
 	m.storeSharedBucket(b)
@@ -121,7 +124,7 @@ func (m *Machine) bucketForID(ns *state.Namespace, at int64) *state.DedupBucket 
 	if ns.Cfg.ID == namespace.Default || at > m.state.LogTimeMs { // a result has extended the id
 		return m.bucketForResult(ns, at+windowMs)
 	}
-	b := m.openBucket(ns, m.classOfWindow(windowMs))
+	b := m.openBucket(ns, m.classOfWindow(windowMs), false)
 	m.keepBucketUntil(b, b.EndMs+windowMs)
 	return b
 }
@@ -133,7 +136,16 @@ func (m *Machine) bucketForResult(ns *state.Namespace, untilMs int64) *state.Ded
 		m.rollBuckets()
 		return &m.state.Buckets[len(m.state.Buckets)-1]
 	}
-	b := m.openBucket(ns, roundedClass(untilMs-m.state.LogTimeMs))
+	return m.bucketUntil(ns, untilMs, false)
+}
+
+// timedBucket returns the bucket for an id with its own window, or for a finished repository that is record.Repo.Timed.
+func (m *Machine) timedBucket(ns *state.Namespace, untilMs int64) *state.DedupBucket {
+	return m.bucketUntil(ns, untilMs, true)
+}
+
+func (m *Machine) bucketUntil(ns *state.Namespace, untilMs int64, timed bool) *state.DedupBucket {
+	b := m.openBucket(ns, roundedClass(untilMs-m.state.LogTimeMs), timed)
 	m.keepBucketUntil(b, b.EndMs+untilMs-m.state.LogTimeMs) // as for a write at the bucket's end: one update serves all
 	return b
 }

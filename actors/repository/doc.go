@@ -70,6 +70,7 @@
 //	decision                            file                function
 //	duplicate by packet id              state/ids.go        FindID
 //	an id beyond the dedup window       state/ids.go        findWaitingID
+//	an id with its own window           waiting_id.go       rememberPacketID
 //	a known id that is no resend        id_reuse.go         findDuplicate
 //	duplicate, gap or fence by position state/repo_reads.go CheckPosition
 //	sequence, full backlog              publish.go          applyPacket
@@ -90,6 +91,7 @@
 //	a packet that leaves one lane       gap.go              takeFromLane
 //	a grant within the group's limits   limits.go           chargeLease; Allowance in state/limits.go
 //	when an unordered repository ends   finished.go         canFinish; expireUnordered in unordered.go
+//	a new repository's first sequence   forget_idle.go      beginRepo
 //
 // # State
 //

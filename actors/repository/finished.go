@@ -14,7 +14,7 @@ import (
 // it, storeTouched reopens it. So a repository is always in exactly one place.
 //
 // A dead letter, for example, may outlast every bucket. Code that writes such a record calls scheduleCheck. The
-// repository is then never finished, and unordered.go forgets it.
+// repository is then never finished, and unordered.go forgets it. All this holds for forget_idle too (forget_idle.go).
 
 // finishEmptied finishes the unordered repositories that have lost their last packet in this entry. It must be the
 // entry's last use of any repository, because reads do not see these writes until the entry is committed.
@@ -45,10 +45,10 @@ func (m *Machine) canFinish(ns *state.Namespace, r *state.Repo) (bool, error) {
 	if keeps || len(ns.Selection.Walking) > 0 || ns.DeletedGroups > 0 {
 		return false, nil
 	}
-	if r.HasWaitingIDs || r.HasTakers() || r.Producers.Inline != nil || r.Producers.HasOthers {
+	if r.HasWaitingIDs || r.HasTakers() || r.Producers.Inline != nil && !r.ForgetIdle || r.Producers.HasOthers {
 		return false, nil
 	}
-	for _, g := range ns.Groups {
+	for _, g := range m.state.GroupsWithLanes(ns, r) {
 		if !g.TakesRepo(r.ID) {
 			continue
 		}
@@ -76,11 +76,12 @@ func (m *Machine) finishRepo(ns *state.Namespace, r *state.Repo) {
 	m.finishedBuf = encoded
 	m.eff.delete(m.state.Keys.Repo(r.ID))
 
-	// The record must last as long as the repository's ids and results, so it is stored like the last of these ids.
-	b := m.bucketForID(ns, max(m.state.LogTimeMs, r.ResultsUntilMs-int64(ns.Limits.DedupWindowMs)))
+	b := m.bucketForFinished(ns, r)
 	m.vbuf = x.Append(m.vbuf[:0])
 	m.eff.setNew(m.state.Keys.Finished(b.ID, r.ID), m.vbuf)
-	m.addToBucketFilter(b, r.FilterHash)
+	if !b.Complete || !b.MayContain(r.FilterHash) { // a busy repository is finished many times into one bucket
+		m.addToBucketFilter(b, r.FilterHash)
+	}
 	if uint64(r.LastSeq) > m.state.FinishedSeq {
 		m.state.FinishedSeq = uint64(r.LastSeq)
 		m.eff.set(m.state.Keys.Meta(record.MetaFinishedSeq), record.AppendU64(m.vbuf[:0], m.state.FinishedSeq))
@@ -104,18 +105,20 @@ func (m *Machine) reopenRepo(r *state.Repo) {
 	}
 }
 
-// noteResult makes an unordered repository outlast a result or skip record that expires at the given log time.
+// noteResult makes a repository that can be forgotten outlast a result or another record that expires at the given log time.
 func (m *Machine) noteResult(r *state.Repo, untilMs int64) {
-	if r.Unchecked && untilMs > r.ResultsUntilMs {
+	if (r.Unchecked || r.ForgetIdle) && untilMs > r.ResultsUntilMs {
 		r.ResultsUntilMs = untilMs
 		m.touchRepo(r)
 	}
 }
 
-// scheduleCheck adds an unordered repository to the expiry index, unless it is there already.
+// scheduleCheck adds a repository that can be forgotten to the expiry index, unless it is there already.
 func (m *Machine) scheduleCheck(r *state.Repo) {
 	if r.Unchecked {
-		r.Unchecked, r.ResultsUntilMs = false, 0
+		if r.Unchecked = false; !r.ForgetIdle {
+			r.Timed, r.ResultsUntilMs = false, 0
+		}
 		m.storeFirstCheck(r, nil)
 		m.touchRepo(r)
 	}

@@ -73,6 +73,9 @@ const idsPerScan = 64
 
 // carryIDs continues to move the waiting ids of an expired bucket. n is at least limit unless done.
 func (m *Machine) carryIDs(b *state.DedupBucket, limit int) (n int, done bool, err error) {
+	if b.Timed {
+		return 0, true, nil
+	}
 	s := carryStep{m: m, endMs: b.EndMs}
 	if s.anyRedriven, err = m.state.HasPrefix(m.state.Keys.Table(record.TableRedriven)); err != nil {
 		return 0, false, err

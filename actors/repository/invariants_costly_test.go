@@ -206,13 +206,13 @@ func (c *stateRecount) checkTallies() {
 func (c *stateRecount) checkUnordered() {
 	for name, r := range c.repos {
 		checked := c.keys[record.TableExpiry][indexTarget{name: name}] > 0
-		if wire.IsUnorderedRepo(name) && !c.isDropped(name) && (checked == r.Unchecked || r.Unchecked && r.RetainedPackets() == 0) {
+		if (r.ForgetIdle || wire.IsUnorderedRepo(name)) && !c.isDropped(name) && (checked == r.Unchecked || r.Unchecked && r.RetainedPackets() == 0) {
 			c.t.Fatalf("%q is in the expiry index: %v; its record is %+v", name, checked, r.Repo)
 		}
 	}
 	c.checkFinished()
 	for x := range c.keys[record.TableAge] {
-		if wire.IsUnorderedRepo(x.name) && c.keys[record.TableAge|0x80][x] == 0 {
+		if c.m.state.MayForget([]byte(x.name)) && c.keys[record.TableAge|0x80][x] == 0 {
 			delete(c.keys[record.TableAge], x)
 		}
 	}

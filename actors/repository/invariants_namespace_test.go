@@ -40,10 +40,11 @@ func (c *stateRecount) isDropped(repo string) bool {
 // checks that its namespace lists this one.
 func (c *stateRecount) inSharedBucket(repo string, bucket uint32) bool {
 	id := namespace.Of(repo)
-	if ns := c.m.state.FindNamespace(id); id != namespace.Default && (ns == nil || c.m.state.SharedBucket(bucket) == nil || !slices.Contains(ns.Buckets, bucket)) {
+	shared := id != namespace.Default || c.m.state.SharedBucket(bucket) != nil && c.m.state.SharedBucket(bucket).Timed
+	if ns := c.m.state.FindNamespace(id); shared && (ns == nil || c.m.state.SharedBucket(bucket) == nil || !slices.Contains(ns.Buckets, bucket)) {
 		c.t.Fatalf("%q has a record in bucket %d, which its namespace does not read", repo, bucket)
 	}
-	return id != namespace.Default
+	return shared
 }
 
 func (c *stateRecount) namespaceAge(table byte, k, v []byte) {

@@ -36,7 +36,8 @@ type mixedRun struct {
 	erased  []Ref
 	step    *WalkStep // perhaps outdated
 
-	moreRepos int // in each namespace, beyond two
+	moreRepos int  // in each namespace, beyond two
+	forgets   bool // every packet has forget_idle, and some have an id_window
 }
 
 func TestMixedEntries(t *testing.T) {
@@ -106,6 +107,9 @@ func (x *mixedRun) packet() *PublishPacket {
 	}
 	if x.isCostly() {
 		x.addProvenance(p)
+	}
+	if x.forgets {
+		x.addForgetting(p)
 	}
 	return p
 }
@@ -282,7 +286,7 @@ func (x *mixedRun) endAll() {
 	x.spillAll(x.replicas[0])
 	for k := range x.replicas[0].state.all() {
 		if !slices.Contains([]byte{record.TableMeta, record.TableRepo, record.TableLane, record.TableGroup, record.TableNamespace, record.TableScheduleTime, record.TableBorrower}, k[2]) ||
-			strings.Contains(k, wire.UnorderedMarker) {
+			strings.Contains(k, wire.UnorderedMarker) || x.forgets && (k[2] == record.TableRepo || k[2] == record.TableLane) {
 			x.t.Fatalf("left at the end: %x", k)
 		}
 	}

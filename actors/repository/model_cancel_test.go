@@ -49,7 +49,8 @@ func (r *modelRepo) copiesOf(seq Seq) (list []*modelPacket) {
 
 // knows reports whether an id is known at a time.
 func (m *referenceModel) knows(r *modelRepo, x modelID, now int64) bool {
-	return x.until > now || m.first().state.LevelManaged() && x.seq != 0 && slices.ContainsFunc(r.copiesOf(x.seq), func(p *modelPacket) bool { return !p.gone && !m.isOnlyKept(r, p) })
+	return x.until > now || m.first().state.LevelManaged() && x.seq != 0 && r.packets[x.seq-1].idWindow() == 0 &&
+		slices.ContainsFunc(r.copiesOf(x.seq), func(p *modelPacket) bool { return !p.gone && !m.isOnlyKept(r, p) })
 }
 
 func (r *modelRepo) idChecksum(x modelID) uint32 {
@@ -112,7 +113,7 @@ func (m *referenceModel) anyWithdrawal() modelCommand {
 	if r.packets[first-1].orphan { // the removal's progress decides whether it is only kept
 		return m.publish()
 	}
-	w := &Withdraw{Repo: []byte(r.name), Seq: p.seq, ID: []byte(p.id), ContentCRC: p.crc}
+	w := &Withdraw{Repo: []byte(r.name), Seq: p.seq, ID: []byte(p.id), ContentCRC: p.crc, IDHasWindow: p.idWindow() != 0}
 	add := (*EntryBuilder).AddCancel
 	if erase {
 		add = (*EntryBuilder).AddErase
@@ -191,7 +192,7 @@ func (m *referenceModel) withdrawFromLane(r *modelRepo, g GroupID, p *modelPacke
 
 func (m *referenceModel) rememberCancel(r *modelRepo, seq Seq, c *modelCancel) {
 	c.until = m.now + int64(DefaultConfig().DedupWindowMs)
-	if id := r.packets[seq-1].id; id != "" {
+	if id := r.packets[seq-1].id; id != "" && r.packets[seq-1].idWindow() == 0 {
 		if known := r.ids[id]; !m.knows(r, known, m.now) || known.seq <= seq {
 			r.ids[id] = modelID{seq, max(c.until, known.until)}
 		}

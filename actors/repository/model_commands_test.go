@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -195,6 +196,11 @@ func (m *referenceModel) packet(r *modelRepo) *PublishPacket {
 	}
 	if m.rng.IntN(3) == 0 {
 		it.ID = []byte(r.cancels.usableID(fmt.Sprint("id", m.rng.IntN(12))))
+		if m.idWindows && m.rng.IntN(3) > 0 {
+			window := time.Duration(m.anyOf(second, 30*second, 5*minute, 3*hour)) * time.Millisecond
+			content = packet(string(wire.AppendPacket(it.Raw, &wire.PacketFields{IDWindow: window})))
+			it.Raw, it.RawCRC, it.ContentCRC = content.Raw, content.RawCRC, content.ContentCRC
+		}
 		if x, ok := r.ids[string(it.ID)]; ok && m.rng.IntN(2) == 0 { // the same packet again
 			p := r.packets[x.seq-1]
 			it.Raw, it.RawCRC, it.ContentCRC = []byte(p.content), p.crc, p.crc
@@ -287,7 +293,7 @@ func (m *referenceModel) fill(s *Settle, held []*modelPacket) {
 	}
 	for _, p := range held {
 		if m.rng.IntN(3) == 0 {
-			left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, Data: fmt.Appendf(nil, "result of %d", p.seq)}
+			left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, IDHasWindow: p.idWindow() != 0, Data: fmt.Appendf(nil, "result of %d", p.seq)}
 			s.Results = append(s.Results, SettleResult{Seq: p.seq, Result: left.Append(nil)})
 		}
 	}

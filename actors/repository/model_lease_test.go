@@ -138,7 +138,7 @@ func (m *referenceModel) keepResult(r *modelRepo, l *modelLane, g GroupID, x *Se
 	for of, n := p.of, 0; of != 0 && n <= maxEarlierSeqs; of, n = r.packets[of-1].of, n+1 {
 		l.results[of] = kept
 	}
-	if p.id == "" {
+	if p.id == "" || p.idWindow() != 0 {
 		return
 	}
 	for p.of != 0 { // all groups know the original sequence

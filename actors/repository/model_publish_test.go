@@ -1,5 +1,7 @@
 package repository
 
+import "cmp"
+
 // This file models publishing, and the records of producers.
 
 func (m *referenceModel) expectPublish(r *modelRepo, it *PublishPacket, limited bool) PublishResult {
@@ -45,7 +47,7 @@ func (m *referenceModel) expectPublish(r *modelRepo, it *PublishPacket, limited 
 	}
 	x := m.newPacket(r, it)
 	if len(it.ID) > 0 {
-		r.ids[string(it.ID)] = modelID{x.seq, m.now + int64(DefaultConfig().DedupWindowMs)}
+		r.ids[string(it.ID)] = modelID{x.seq, m.now + cmp.Or(x.idWindow(), int64(DefaultConfig().DedupWindowMs))}
 	}
 	accept(x.seq)
 	return PublishResult{Code: OK, Seq: x.seq}

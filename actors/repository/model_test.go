@@ -159,6 +159,7 @@ type referenceModel struct {
 	sel       *modelSelection // nil: the rules of model_select_test.go are not used
 	costly    bool            // the rules of model_newest_test.go are used too
 	grows     bool            // the rules of model_grow_test.go are used too; most groups and packets then use no special features
+	idWindows bool            // some packets have an id_window, which requires LevelQueues
 	ahead     bool            // the grant that is being checked may exceed the group's MaxBatch
 }
 

@@ -30,7 +30,8 @@ func (m *Machine) loadNamespaces() error {
 		case !bytes.Equal(k[3:], record.AppendU32(nil, uint32(ns.Cfg.ID))):
 			return state.Corrupt(k, "record of another namespace")
 		case ns.Cfg.ID == namespace.Default:
-			m.state.DefaultNamespace.Cfg, m.state.DefaultNamespace.Usage = ns.Cfg, ns.Usage
+			ns.Counts = m.state.DefaultNamespace.Counts
+			m.state.DefaultNamespace.Namespace = ns.Namespace
 		default:
 			packed[ns.Cfg.ID] = record.AppendBytes(nil, v)
 			m.state.Namespaces.All = append(m.state.Namespaces.All, state.NamespaceSlot{ID: ns.Cfg.ID})

@@ -212,8 +212,8 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 		if err := b.storeFilteredLanes(); err != nil {
 			return PublishResult{}, err
 		}
-		if r.LastSeq == 0 && m.state.IsUnordered(r) {
-			m.beginUnordered(r, p.id)
+		if r.LastSeq == 0 {
+			m.beginRepo(b.ns, r, p)
 		}
 		b.anyAccepted = true
 	}

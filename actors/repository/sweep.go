@@ -78,7 +78,7 @@ func (m *Machine) sweepAges(list []ageRecord, limit int) (s sweptAges, err error
 			if err != nil {
 				return s, err
 			}
-			if m.state.IsUnordered(r) && r.AgeIndexMs != a.atMs { // the repository was forgotten after a sweep had moved its age record
+			if r.AgeIndexMs != a.atMs && m.state.MayForget(name) { // the repository was forgotten after a sweep had moved its age record
 				s.used++
 				continue
 			}

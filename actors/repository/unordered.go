@@ -93,7 +93,11 @@ func (m *Machine) expireUnordered(name, packetID []byte) (againMs int64, err err
 	}
 	if used, err := m.isInUse(ns, r); used || err != nil {
 		// Check older repositories less often. Otherwise, with a short dedup window and a large backlog, the checks would slow the workers.
-		return m.state.LogTimeMs + min(max(m.state.DedupWindowMs(r.ID), (m.state.LogTimeMs-r.AgeIndexMs)/2), hour), err
+		againMs = m.state.LogTimeMs + min(max(m.state.DedupWindowMs(r.ID), (m.state.LogTimeMs-r.AgeIndexMs)/2), hour)
+		if r.ForgetIdle {
+			againMs = max(againMs, m.timedUntil(r))
+		}
+		return againMs, err
 	}
 	if againMs, err = m.rememberedUntil(ns, r, packetID); againMs > m.state.LogTimeMs || err != nil {
 		return againMs, err
@@ -117,7 +121,7 @@ func (m *Machine) isInUse(ns *state.Namespace, r *state.Repo) (used bool, err er
 	if _, keeps := m.state.OldestKeptMs[ns.Cfg.ID]; keeps { // a KeptRange record may remain after its packets are deleted
 		prefixes = append(prefixes, record.AppendRepo(state.CloneKey(m.state.Keys.Table(record.TableKept)), r.ID))
 	}
-	for _, g := range ns.Groups {
+	for _, g := range m.state.GroupsWithLanes(ns, r) {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil || l.Redriven != [Priorities]uint64{} || l.Token != 0 || l.IsHalted() {
 			return true, err
@@ -136,7 +140,7 @@ func (m *Machine) isInUse(ns *state.Namespace, r *state.Repo) (used bool, err er
 func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID []byte) (untilMs int64, err error) {
 	known, found, err := m.state.FindID(r.ID, packetID, m.state.LogTimeMs)
 	if found || err != nil {
-		return known.AtMs + m.state.DedupWindowMs(r.ID), err
+		return known.ExpiryMs(m.state.DedupWindowMs(r.ID)), err
 	}
 	scan := func(prefix []byte, expiry func(v []byte) (int64, bool)) {
 		if err == nil {
@@ -158,12 +162,15 @@ func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID [
 			})
 		}
 	}
+	if r.ForgetIdle {
+		return max(untilMs, r.ResultsUntilMs), err
+	}
 	for b := range m.state.BucketsOf(ns) {
 		if len(packetID) == 0 && m.state.LevelFinished() { // scheduleCheck does not know the id
 			scan(state.CloneKey(m.state.Keys.ID(b.ID, r.ID, nil)), func(v []byte) (int64, bool) {
 				var id record.ID
 				ok := id.Decode(v) == nil
-				return id.AtMs + int64(ns.Limits.DedupWindowMs), ok
+				return id.ExpiryMs(int64(ns.Limits.DedupWindowMs)), ok
 			})
 		}
 		for i := 0; i < len(ns.Groups) && b.UntilMs > m.state.LogTimeMs; i++ {
@@ -181,7 +188,8 @@ func (m *Machine) forgetRepo(ns *state.Namespace, r *state.Repo) error {
 	if err := m.storeTouched(); err != nil {
 		return err
 	}
-	for _, g := range ns.Groups {
+	groups := m.state.GroupsWithLanes(ns, r)
+	for _, g := range groups {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil {
 			return err
@@ -203,8 +211,8 @@ func (m *Machine) forgetRepo(ns *state.Namespace, r *state.Repo) error {
 	}
 	// Cache the lanes as empty. Until this entry's writes are committed, a read from the state would still find the deleted lanes.
 	r, err := m.state.LoadRepo([]byte(r.ID))
-	for i := 0; i < len(ns.Groups) && err == nil; i++ {
-		_, err = m.state.CachedLane(ns.Groups[i], r)
+	for i := 0; i < len(groups) && err == nil; i++ {
+		_, err = m.state.CachedLane(groups[i], r)
 	}
 	return err
 }

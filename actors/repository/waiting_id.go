@@ -20,6 +20,8 @@ import (
 //
 // From LevelInstantMarks on, a webhook's id is stored directly in the table of waiting ids, and its dedup window starts only after the time
 // WebhookIDMs. The id is not stored in a bucket, because all other ids in the bucket would then be kept just as long.
+//
+// From LevelQueues on, none of this applies to a packet with id_window. Its id ends at a fixed time, in a timed bucket (dedup_shared.go).
 
 // WebhookIDMs is the minimum time for which a webhook's id is remembered, because webhook senders retry for up to three days.
 const WebhookIDMs = 4 * day
@@ -30,10 +32,17 @@ func (m *Machine) rememberPacketID(r *state.Repo, p *commandPacket, known *recor
 	if m.state.LevelCombined() {
 		x.Origin, x.ByContent = wire.ParsePlace(string(from.Origin)), from.IDByContent
 	}
+	if windowMs := from.IDWindowMs; windowMs != 0 && m.state.LevelQueues() {
+		if !x.Origin.IsZero() { // a mirror resends its copies after an outage, which may be longer than the sender's window
+			windowMs = max(windowMs, m.state.DedupWindowMs(r.ID))
+		}
+		x.UntilMs = x.AtMs + windowMs
+	}
+	m.noteID(r, &x)
 	switch {
 	case known.Seq != 0:
 		m.replaceID(r.ID, p.id, x, known.AtMs)
-	case from.Webhook && m.state.LevelInstantMarks():
+	case from.Webhook && x.UntilMs == 0 && m.state.LevelInstantMarks():
 		x.AtMs += WebhookIDMs
 		return m.storeWaitingID(r, p.id, x)
 	default:

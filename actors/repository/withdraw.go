@@ -19,6 +19,8 @@ type Withdraw struct {
 	// treat a resend as a duplicate. ContentCRC is the checksum of the content; an erase ignores it.
 	ID         []byte
 	ContentCRC uint32
+	// IDHasWindow is true if the packet has id_window. Its id is then not renewed.
+	IDHasWindow bool
 	// Ref locates the payload, if the proposer knows it. Without it, Apply searches only the first
 	// 1,024 dead letters and redriven packets of each lane for a packet that has changed its sequence.
 	Ref Ref
@@ -66,8 +68,11 @@ func (e *EntryBuilder) addWithdraw(kind byte, w *Withdraw, contentCRC uint32) {
 	e.b = record.AppendUvarints(record.AppendBytes(e.b, w.Repo), uint64(w.Seq), w.Tag, uint64(contentCRC))
 	ref := w.Ref
 	ref.CRC = 0 // Apply does not need it, and the log must not keep the checksum of erased content
-	if e.b = ref.Append(record.AppendBytes(e.b, w.ID)); len(w.Kind) > 0 {
-		e.b = record.AppendBytes(e.b, w.Kind) // older builds ignore this trailing field
+	if e.b = ref.Append(record.AppendBytes(e.b, w.ID)); len(w.Kind) > 0 || w.IDHasWindow {
+		e.b = record.AppendBytes(e.b, w.Kind) // older builds ignore the trailing fields
+	}
+	if w.IDHasWindow {
+		e.b = append(e.b, 1)
 	}
 	e.endCommand()
 }
@@ -81,7 +86,7 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 	}
 	w := Withdraw{Group: only, Repo: d.Bytes(), Seq: Seq(d.Uvarint()), Tag: d.Uvarint(), ContentCRC: uint32(d.Uvarint()), ID: d.Bytes()}
 	if w.Ref.Decode(&d); d.More() {
-		w.Kind = d.Bytes()
+		w.Kind, w.IDHasWindow = d.Bytes(), d.Tag(1) && m.state.LevelQueues()
 	}
 	if d.Err() != nil {
 		return fmt.Errorf("decode cancel or erase: %w", d.Err())
@@ -91,7 +96,7 @@ func (m *Machine) applyWithdraw(kind byte, body []byte) error {
 		return err
 	}
 	out, revoked := WithdrawOutcome{Tag: w.Tag}, len(m.eff.Results.Revoked)
-	forgotten := kind == cmdErase && r.LastSeq == 0 && m.state.IsUnordered(r) && uint64(w.Seq) <= m.state.ForgottenSeq
+	forgotten := kind == cmdErase && r.LastSeq == 0 && m.state.MayForget(w.Repo) && uint64(w.Seq) <= m.state.ForgottenSeq
 	if m.state.LevelManaged() && m.state.Namespace(namespace.Of(r.ID)) != nil && w.Seq != 0 && (w.Seq <= r.LastSeq || forgotten) {
 		x := withdrawal{m: m, r: r, cmd: &w, erase: kind == cmdErase}
 		if kind == cmdCancelInGroup {
@@ -320,13 +325,13 @@ func (x *withdrawal) remember() error {
 
 // restartID restarts the dedup window of the packet's id, if it has one.
 func (x *withdrawal) restartID() error {
-	if len(x.cmd.ID) == 0 {
+	if len(x.cmd.ID) == 0 || x.cmd.IDHasWindow {
 		return nil
 	}
 	return x.m.extendID(x.r.ID, x.cmd.ID, x.seq, x.cmd.ContentCRC, x.m.state.LogTimeMs+x.m.state.DedupWindowMs(x.r.ID))
 }
 
-// outlastID keeps the cancellation record for as long as the packet's id is known. A result or a webhook can
+// outlastID keeps the cancellation record for as long as the packet's id is known. A result, a webhook or id_window can
 // extend that time beyond the dedup window.
 func (x *withdrawal) outlastID() error {
 	if len(x.cmd.ID) == 0 {
@@ -334,7 +339,8 @@ func (x *withdrawal) outlastID() error {
 	}
 	known, _, err := x.m.state.FindID(x.r.ID, x.cmd.ID, x.m.state.LogTimeMs)
 	if known.Seq == x.seq {
-		x.record.AtMs = max(x.record.AtMs, known.AtMs)
+		windowMs := x.m.state.DedupWindowMs(x.r.ID)
+		x.record.AtMs = max(x.record.AtMs, known.ExpiryMs(windowMs)-windowMs)
 	}
 	return err
 }

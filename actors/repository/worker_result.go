@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/enum"
 )
 
 // WorkerResult is a worker's result for a packet, as a settlement carries it. It includes the packet's
@@ -22,12 +23,17 @@ type WorkerResult struct {
 	// resend with this id is a duplicate for as long as the result is kept.
 	ID         []byte
 	ContentCRC uint32
-	Data       []byte
+	// IDHasWindow is true if the packet has id_window. The result then does not extend the id. It requires [LevelQueues].
+	IDHasWindow bool
+	Data        []byte
 }
+
+// resultIDHasWindow is a flag of a result in the log. The state does not store it.
+const resultIDHasWindow = 1 << 7
 
 // Append encodes x for SettleResult.Result.
 func (x *WorkerResult) Append(b []byte) []byte {
-	b = append(b, x.flags())
+	b = append(b, x.flags()|resultIDHasWindow*enum.Bit[byte](x.IDHasWindow))
 	b = record.AppendBytes(b, x.Kind)
 	if len(x.ID) > 0 {
 		b = record.AppendBytes(b, x.ID)
@@ -52,11 +58,11 @@ var errResultFlags = errors.New("decode result: unknown flags")
 func (x *WorkerResult) Decode(b []byte) error {
 	d := decode.New(b)
 	flags := d.Byte()
-	*x = WorkerResult{Compressed: flags&record.ResultCompressed != 0, Kind: d.Bytes()}
+	*x = WorkerResult{Compressed: flags&record.ResultCompressed != 0, IDHasWindow: flags&resultIDHasWindow != 0, Kind: d.Bytes()}
 	if flags&record.ResultHasID != 0 {
 		x.ID, x.ContentCRC = d.Bytes(), d.Little32()
 	}
-	if d.Err() == nil && flags >= record.ResultRedirect {
+	if d.Err() == nil && flags&^resultIDHasWindow >= record.ResultRedirect {
 		return errResultFlags
 	}
 	if d.Err() == nil {
@@ -92,7 +98,10 @@ func (m *Machine) storeResult(g *state.Group, r *state.Repo, priority Priority, 
 		if n := len(before); n > 0 && m.state.LevelCorrected() {
 			seq = before[n-1] // the original sequence, which all groups know
 		}
-		if err := cmp.Or(m.extendID(r.ID, x.ID, seq, x.ContentCRC, until), m.limitReuse(r, x.ID, seq, until)); err != nil {
+		if !x.IDHasWindow {
+			err = m.extendID(r.ID, x.ID, seq, x.ContentCRC, until)
+		}
+		if err = cmp.Or(err, m.limitReuse(r, x.ID, seq, until)); err != nil {
 			return err
 		}
 	}
@@ -117,7 +126,7 @@ func (m *Machine) seqsBeforeRedrive(g *state.Group, r *state.Repo, l *state.Lane
 }
 
 // extendID keeps a packet's id until its result expires or its dedup window ends, whichever is
-// later. If a newer packet has the same id, the id stays with that packet.
+// later. If a newer packet has the same id, the id stays with that packet. An id with its own window is never extended.
 func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until int64) error {
 	windowMs := m.state.DedupWindowMs(repo)
 	at, extras := until-windowMs, record.IDExtras{}
@@ -129,7 +138,7 @@ func (m *Machine) extendID(repo string, id []byte, seq Seq, crc uint32, until in
 		switch {
 		case err != nil:
 			return err
-		case found && (known.Seq > seq || known.Seq == seq && known.AtMs >= at):
+		case found && (known.UntilMs != 0 || known.Seq > seq || known.Seq == seq && known.AtMs >= at):
 			return nil
 		case found:
 			if at = max(at, known.AtMs); known.Seq == seq {

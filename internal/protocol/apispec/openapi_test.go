@@ -158,6 +158,8 @@ var (
 		{"Waystation-Cost", "cost"},
 		{"Waystation-Unordered", "unordered"},
 		{"Waystation-Id-By-Content", "id_by_content"},
+		{"Waystation-Id-Window", "id_window"},
+		{"Waystation-Forget-Idle", "forget_idle"},
 		{"Waystation-Content-Crc32c", "content_crc32c"},
 		{"Content-Encoding", "content_encoding"},
 		{"traceparent", "traceparent"},

@@ -1,6 +1,10 @@
 package wire
 
-import "google.golang.org/protobuf/encoding/protowire"
+import (
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
 
 // Each append function has a matching size function. A nested message starts with its length, and
 // computing that first is cheaper than moving the bytes afterwards. A key is number<<3|type and
@@ -100,7 +104,25 @@ func appendTime(b []byte, key byte, t protoTime) []byte {
 	if t == (protoTime{}) {
 		return b
 	}
-	b = appendLen(b, key, t.size())
+	return t.appendFields(appendLen(b, key, t.size()))
+}
+
+func appendWideDuration(b []byte, key uint64, d time.Duration) []byte {
+	if d == 0 {
+		return b
+	}
+	t := protoDuration(d)
+	return t.appendFields(protowire.AppendVarint(protowire.AppendVarint(b, key), uint64(t.size())))
+}
+
+func sizeWideDuration(d time.Duration) int {
+	if d == 0 {
+		return 0
+	}
+	return 1 + sizeTime(protoDuration(d))
+}
+
+func (t protoTime) appendFields(b []byte) []byte {
 	b = appendUint(b, 1<<3|byte(varint), uint64(t.seconds))
 	return appendUint(b, 2<<3|byte(varint), uint64(int64(t.nanos)))
 }

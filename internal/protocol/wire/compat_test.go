@@ -50,6 +50,8 @@ func randomPacket(r *rand.Rand) *waystationv1.CodePacket {
 	fill(func() { p.Depth = r.Uint32N(20) })
 	fill(func() { p.Unordered = true })
 	fill(func() { p.IdByContent = true })
+	fill(func() { p.IdWindow = durationpb.New(time.Duration(1 + r.Int64N(1e15))) })
+	fill(func() { p.ForgetIdle = true })
 	return p
 }
 
@@ -92,6 +94,8 @@ func checkSame(t *testing.T, got *wire.Packet, want *waystationv1.CodePacket) {
 	num("depth", got.Depth, want.GetDepth())
 	num("unordered", got.Unordered, want.GetUnordered())
 	num("id_by_content", got.IDByContent, want.GetIdByContent())
+	num("forget_idle", got.ForgetIdle, want.GetForgetIdle())
+	checkDuration(t, "id_window", got.IDWindowMs, want.GetIdWindow())
 	num("crc", got.CRC, want.GetContentCrc32C())
 	checkDuration(t, "time_to_live", got.TTLMs, want.GetTimeToLive())
 	checkDuration(t, "deliver_after", got.DeliverAfterMs, want.GetDeliverAfter())
@@ -228,6 +232,7 @@ func TestProtobufReadsWhatAppendPacketWrites(t *testing.T) {
 			TimeToLive: want.TimeToLive.AsDuration(), DeliverAfter: want.DeliverAfter.AsDuration(),
 			Traceparent: want.Traceparent, HasCRC: want.ContentCrc32C != nil, CRC: want.GetContentCrc32C(),
 			Cost: want.Cost, Depth: want.Depth, Unordered: want.Unordered, IDByContent: want.IdByContent,
+			IDWindow: want.IdWindow.AsDuration(), ForgetIdle: want.ForgetIdle,
 		}
 		if want.CreatedAt != nil {
 			fields.CreatedAt = want.CreatedAt.AsTime()

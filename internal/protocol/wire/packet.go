@@ -19,6 +19,8 @@ const (
 	depthKey       = 19<<3 | varint
 	originKey      = 20<<3 | bytes
 	rootKey        = 21<<3 | bytes
+	idWindowKey    = 22<<3 | bytes
+	forgetIdleKey  = 23<<3 | varint
 )
 
 // Packet is a view of one encoded CodePacket. Its slices alias the encoded bytes, must not be
@@ -49,8 +51,10 @@ type Packet struct {
 	Unordered, IDByContent bool
 	// Inherits is true if the packet names an earlier packet. A mirrored copy names its origin, and a follow-up packet names its root.
 	Inherits bool
-	// TTLMs and DeliverAfterMs are milliseconds, rounded away from zero; 0: not set.
-	TTLMs, DeliverAfterMs int64
+	// ForgetIdle lets the relay forget the repository that this packet creates.
+	ForgetIdle bool
+	// TTLMs, DeliverAfterMs and IDWindowMs are milliseconds, rounded away from zero; 0: not set.
+	TTLMs, DeliverAfterMs, IDWindowMs int64
 	// CreatedAtMs is milliseconds since the Unix epoch; 0: not set.
 	CreatedAtMs int64
 	// MetadataPairs counts the pairs as sent, including repeated keys. MetadataBytes is the total
@@ -64,7 +68,7 @@ type Packet struct {
 // packetTimes accumulates a packet's time fields, each of which may be split over several
 // occurrences.
 type packetTimes struct {
-	ttl, deliverAfter, created protoTime
+	ttl, deliverAfter, created, idWindow protoTime
 }
 
 // Parse decodes raw, a CodePacket, into p, which then aliases raw. The error is a *FieldError for
@@ -99,6 +103,8 @@ func (p *Packet) parse(raw []byte) *FieldError {
 			p.Depth = uint32(s.value)
 		case originKey, rootKey:
 			p.Inherits = true
+		case forgetIdleKey:
+			p.ForgetIdle = s.value != 0
 		default:
 			if s.key&7 == bytes {
 				err = p.parseBytes(s.key>>3, s.bytes, &m)
@@ -116,6 +122,7 @@ func (p *Packet) parse(raw []byte) *FieldError {
 	p.TTLMs = m.ttl.durationMs()
 	p.DeliverAfterMs = m.deliverAfter.durationMs()
 	p.CreatedAtMs = m.created.timestampMs()
+	p.IDWindowMs = m.idWindow.durationMs()
 	return nil
 }
 
@@ -143,6 +150,8 @@ func (p *Packet) parseBytes(number uint64, v []byte, m *packetTimes) *FieldError
 		return setString(&p.Traceparent, v, "traceparent")
 	case 14:
 		return setString(&p.SentAs, v, "sent_as")
+	case idWindowKey >> 3:
+		return checkNested(m.idWindow.merge(v), "id_window")
 	}
 	return nil
 }
@@ -285,6 +294,9 @@ type PacketFields struct {
 	Cost, Depth            uint32
 	// Origin names the packet that a mirror has copied. Root names the packet that began a chain of follow-ups. Both are CLUSTER/SEQUENCE.
 	Origin, Root string
+	// IDWindow is how long PacketID lasts; it is omitted if 0. ForgetIdle lets the relay forget the repository that this packet creates.
+	IDWindow   time.Duration
+	ForgetIdle bool
 }
 
 // AppendPacket appends an encoded CodePacket to b. The encoding is deterministic.
@@ -314,7 +326,8 @@ func AppendPacket(b []byte, f *PacketFields) []byte {
 	b = appendWideUint(b, unorderedKey, protowire.EncodeBool(f.Unordered))
 	b = appendWideUint(b, idByContentKey, protowire.EncodeBool(f.IDByContent))
 	b = appendWideUint(b, depthKey, uint64(f.Depth))
-	return appendWideBytes(appendWideBytes(b, originKey, f.Origin), rootKey, f.Root)
+	b = appendWideBytes(appendWideBytes(b, originKey, f.Origin), rootKey, f.Root)
+	return appendWideUint(appendWideDuration(b, idWindowKey, f.IDWindow), forgetIdleKey, protowire.EncodeBool(f.ForgetIdle))
 }
 
 // SizePacket returns the number of bytes that AppendPacket appends.
@@ -324,7 +337,7 @@ func SizePacket(f *PacketFields) int {
 		sizeTime(protoDuration(f.TimeToLive)) + sizeTime(protoDuration(f.DeliverAfter)) + sizeTime(f.created()) +
 		sizeBytes(len(f.Traceparent)) + sizeBool(f.Webhook) + sizeWideUint(uint64(f.Cost)) + sizeWideUint(uint64(f.Depth)) +
 		sizeWideUint(protowire.EncodeBool(f.Unordered)) + sizeWideUint(protowire.EncodeBool(f.IDByContent)) +
-		sizeWideBytes(f.Origin) + sizeWideBytes(f.Root)
+		sizeWideBytes(f.Origin) + sizeWideBytes(f.Root) + sizeWideDuration(f.IDWindow) + sizeWideUint(protowire.EncodeBool(f.ForgetIdle))
 	for k, v := range f.Metadata {
 		size += sizeLen(sizePair(k, v))
 	}

@@ -8,15 +8,17 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Provenance holds the fields of a CodePacket that say where the packet and its id come from.
+// Provenance holds the fields of a CodePacket that say where the packet and its id come from, and how long they are remembered.
 type Provenance struct {
-	Webhook, IDByContent bool
-	Depth                uint32
-	Origin, Root         []byte
+	Webhook, IDByContent, ForgetIdle bool
+	Depth                            uint32
+	IDWindowMs                       int64 // 0: not set, or outside its limits
+	Origin, Root                     []byte
 }
 
 // ProvenanceOf reads the provenance fields of an encoded CodePacket. It checks no other field. The result aliases the input.
 func ProvenanceOf(raw []byte) (x Provenance) {
+	var window protoTime
 	for s := scan(raw); s.next(); {
 		switch s.key {
 		case 15<<3 | varint:
@@ -29,7 +31,14 @@ func ProvenanceOf(raw []byte) (x Provenance) {
 			x.Origin = s.bytes
 		case rootKey:
 			x.Root = s.bytes
+		case idWindowKey:
+			window.merge(s.bytes)
+		case forgetIdleKey:
+			x.ForgetIdle = s.value != 0
 		}
+	}
+	if ms := window.durationMs(); IsIDWindow(ms) {
+		x.IDWindowMs = ms
 	}
 	return x
 }

@@ -3,6 +3,12 @@ package wire
 // MaxDurationMs is the longest time to live or delay: ten years of 365 days.
 const MaxDurationMs = 10 * 365 * 24 * 3600 * 1000
 
+// MinIDWindowMs and MaxIDWindowMs limit a packet's id_window.
+const MinIDWindowMs, MaxIDWindowMs = 1000, 7 * 24 * 3600 * 1000
+
+// IsIDWindow reports whether a packet's id_window is within its limits.
+func IsIDWindow(ms int64) bool { return MinIDWindowMs <= ms && ms <= MaxIDWindowMs }
+
 // maxTimestampMs is the last millisecond of the year 9999, the latest Timestamp that JSON can
 // represent.
 const maxTimestampMs = 253402300799999
@@ -70,6 +76,10 @@ func (p *Packet) validateTimes() *FieldError {
 	case p.TTLMs > 0 && p.DeliverAfterMs >= p.TTLMs:
 		return fieldErrorf("deliver_after", "is %d ms, not shorter than time_to_live of %d ms: the packet could never be delivered",
 			p.DeliverAfterMs, p.TTLMs)
+	case p.IDWindowMs != 0 && !IsIDWindow(p.IDWindowMs):
+		return fieldErrorf("id_window", "must be from 1 second to 7 days")
+	case p.IDWindowMs != 0 && len(p.ID) == 0 && !p.IDByContent:
+		return fieldErrorf("id_window", "needs an id: give packet_id or id_by_content")
 	case p.CreatedAtMs == malformedTime:
 		return fieldErrorf("created_at", "has nanos outside 0 to 999,999,999")
 	case p.CreatedAtMs < 0 || p.CreatedAtMs > maxTimestampMs:

@@ -190,6 +190,11 @@ func (a *Admin) EnableUnordered(ctx context.Context) error {
 	return a.requireLevel(ctx, meta.FeatureCostly, "an unordered packet")
 }
 
+// EnableForgetting implements api.Levels.
+func (a *Admin) EnableForgetting(ctx context.Context) error {
+	return a.requireLevel(ctx, meta.FeatureQueues, "a packet with id_window or forget_idle")
+}
+
 // CheckNextSupport fails if a node is too old to publish the follow-up packets of a settlement. It does not require the feature level,
 // because this node may not have seen an upgrade yet. It checks the nodes' versions instead. The partition's leader checks the level.
 func (a *Admin) CheckNextSupport() error {

@@ -16,16 +16,18 @@ import (
 type Levels interface {
 	// EnableUnordered returns once the cluster's feature level supports unordered packets.
 	EnableUnordered(ctx context.Context) error
+	// EnableForgetting returns once the cluster's feature level supports id_window and forget_idle.
+	EnableForgetting(ctx context.Context) error
 	// CheckNextSupport fails while a node runs a version that would ignore the follow-up packets in a settlement. It does not block.
 	CheckNextSupport() error
 }
 
 // completeFrame sets the derived fields of each packet: the id, and the repository name of an unordered packet. It must
-// run before routing, because the name decides the partition. It also clears a depth that the sender has set. Like
-// checkFrame, it answers and removes refused packets, and returns false if no packet remains.
+// run before routing, because the name decides the partition. It also clears a depth that the sender has set, and raises
+// the feature level if a packet needs that. Like checkFrame, it answers and removes refused packets, and returns false if no packet remains.
 func (c *Calls) completeFrame(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
 	for i := range f.Packets {
-		if needsCompletion(&f.Packets[i]) {
+		if p := &f.Packets[i]; needsCompletion(p) || needsForgetting(p) {
 			return c.completePackets(ctx, f, sink)
 		}
 	}
@@ -37,17 +39,29 @@ func needsCompletion(p *wire.Packet) bool {
 	return (p.Unordered || p.IDByContent || p.Depth != 0) && p.Bad == nil && len(p.Repo) > 0
 }
 
-func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
-	enable := func() error { return nil }
-	if levels, ok := c.cluster.(Levels); ok {
-		enable = sync.OnceValue(func() error {
-			if err := levels.EnableUnordered(ctx); err != nil {
+// needsForgetting reports whether p has a valid id_window, or forget_idle. An invalid window is refused later.
+func needsForgetting(p *wire.Packet) bool { return p.ForgetIdle || wire.IsIDWindow(p.IDWindowMs) }
+
+// enableOnce returns a function that raises the feature level at its first call, and then repeats the result.
+func (c *Calls) enableOnce(ctx context.Context, enable func(Levels, context.Context) error) func() error {
+	return sync.OnceValue(func() error {
+		if levels, ok := c.cluster.(Levels); ok {
+			if err := enable(levels, ctx); err != nil {
 				return refuse.OrUnavailable(err)
 			}
-			return nil
-		})
-	}
+		}
+		return nil
+	})
+}
+
+func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
+	enable, enableForgetting := c.enableOnce(ctx, Levels.EnableUnordered), c.enableOnce(ctx, Levels.EnableForgetting)
 	return FilterFrame(f, sink, func(p *wire.Packet) *refuse.Refusal {
+		if needsForgetting(p) { // also for a forwarded packet, because an old node forwards these fields without knowing them
+			if err := enableForgetting(); err != nil {
+				return ErrorOf(err)
+			}
+		}
 		if !needsCompletion(p) {
 			return nil
 		}

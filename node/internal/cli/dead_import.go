@@ -143,6 +143,7 @@ func parseDeadLetter(text []byte, sameID bool) (client.Packet, error) {
 			origin += "." + line.Namespace
 		}
 		line.PacketID = fmt.Sprintf("dead/%s/%s/%d", origin, line.Group, line.Sequence)
+		line.IDWindow = "" // a repeated import must find the new id
 	}
 	p, err := line.Packet()
 	p.Root = wire.UnknownRoot // an imported packet must not supersede others, because they may be newer

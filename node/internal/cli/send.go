@@ -116,9 +116,9 @@ func dialWithin(ctx context.Context, timeout time.Duration, dial func(context.Co
 type sendOptions struct {
 	repo, id, priority, kind, encoding string
 	meta                               []string
-	ttl, delay                         time.Duration
+	ttl, delay, idWindow               time.Duration
 	cost                               uint32
-	unordered, idByContent             bool
+	unordered, idByContent, forgetIdle bool
 }
 
 func sendFlags(fs *pflag.FlagSet) *sendOptions {
@@ -134,16 +134,21 @@ func sendFlags(fs *pflag.FlagSet) *sendOptions {
 	fs.Uint32Var(&o.cost, "cost", 0, "expected cost `N` of each packet, which counts against a group's --budget (default 1)")
 	fs.BoolVar(&o.unordered, "unordered", false, "let each packet be processed independently of the repository's others, and leave no record once its id and result have expired")
 	fs.BoolVar(&o.idByContent, "id-by-content", false, "derive the id from the content, kind and metadata, so that a repeated packet is a duplicate and has the stored result")
+	fs.DurationVar(&o.idWindow, "id-window", 0, "remember the id for exactly `DURATION`, even if the packet waits longer")
+	fs.BoolVar(&o.forgetIdle, "forget-idle", false, "if the repository is new, leave no record of it once it is idle")
 	return o
 }
 
 func (o *sendOptions) packet(fs *pflag.FlagSet) (client.Packet, error) {
 	p := client.Packet{
 		RepoID: o.repo, PacketID: o.id, Kind: o.kind, TimeToLive: o.ttl, DeliverAfter: o.delay, CreatedAt: time.Now(),
-		Cost: o.cost, Unordered: o.unordered, IDByContent: o.idByContent,
+		Cost: o.cost, Unordered: o.unordered, IDByContent: o.idByContent, IDWindow: o.idWindow, ForgetIdle: o.forgetIdle,
 	}
 	if o.idByContent && o.id != "" {
 		return p, command.Usagef("%s: want --id or --id-by-content, not both", fs.Name())
+	}
+	if o.idWindow != 0 && o.id == "" && !o.idByContent && !o.unordered {
+		return p, command.Usagef("%s: --id-window needs an id: add --id or --id-by-content", fs.Name())
 	}
 	if o.cost == 0 && fs.Changed("cost") {
 		return p, command.Usagef("%s: --cost 0: a packet costs at least 1; its worker can report a real cost of 0", fs.Name())

@@ -105,7 +105,9 @@ func (t *tailer) run(ctx context.Context, out io.Writer) error {
 func (t *tailer) reportMissed(next uint64, page *waystationv1.ReadPacketsResponse) {
 	first, n := next, uint64(0)
 	for _, p := range page.GetPackets() {
-		n += p.GetSequence() - next
+		if !p.GetPacket().GetForgetIdle() { // such a repository skips numbers
+			n += p.GetSequence() - next
+		}
 		next = p.GetSequence() + 1
 	}
 	if head := page.GetHead(); len(page.GetPackets()) == 0 && head >= next {

@@ -61,6 +61,10 @@ func (r *jsonReader) packet(p *wire.PacketFields, l *wire.Limits) {
 			p.Unordered = r.bool()
 		case "id_by_content":
 			p.IDByContent = r.bool()
+		case "id_window":
+			p.IDWindow = r.duration()
+		case "forget_idle":
+			p.ForgetIdle = r.bool()
 		case "depth":
 			r.uint32() // the depth is accepted but ignored, so that a delivered packet can be published again unchanged
 		case "content_crc32c":
@@ -172,6 +176,10 @@ func parsePacketHeader(name, value string, p *wire.PacketFields) (err error) {
 		p.Unordered, err = parseBool("unordered", value)
 	case "Id-By-Content":
 		p.IDByContent, err = parseBool("id_by_content", value)
+	case "Id-Window":
+		p.IDWindow, err = durationHeader("id_window", value)
+	case "Forget-Idle":
+		p.ForgetIdle, err = parseBool("forget_idle", value)
 	case "Content-Crc32c":
 		var crc uint64
 		crc, err = parseUint("content_crc32c", value, 32)

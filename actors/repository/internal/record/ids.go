@@ -2,6 +2,7 @@ package record
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -16,14 +17,21 @@ type Bucket struct {
 	StartMs, EndMs int64
 	UntilMs        int64 // when its last result expires; in a shared bucket, its last record
 	ClassMs        int64 // of a shared bucket; 0: the bucket belongs to the default namespace
+	// Timed marks a shared bucket that holds only ids with their own window, and finished repositories. No waiting packet
+	// extends these records. The default namespace uses such buckets too.
+	Timed bool
 }
 
-// IsShared reports whether the bucket serves the namespaces other than the default one.
+// IsShared reports whether the bucket serves several namespaces.
 func (b *Bucket) IsShared() bool { return b.ClassMs != 0 }
 
 // AppendShared encodes a shared bucket. The default namespace's buckets are encoded by Stats.Append instead.
 func (b *Bucket) AppendShared(v []byte) []byte {
-	return AppendUvarints(append(v, Version1), uint64(b.ClassMs), uint64(b.StartMs), uint64(b.EndMs), uint64(b.UntilMs))
+	v = AppendUvarints(append(v, Version1), uint64(b.ClassMs), uint64(b.StartMs), uint64(b.EndMs), uint64(b.UntilMs))
+	if b.Timed {
+		v = append(v, 1)
+	}
+	return v
 }
 
 // DecodeShared decodes a shared bucket, and reports whether v is valid.
@@ -31,6 +39,7 @@ func (b *Bucket) DecodeShared(v []byte) bool {
 	d := decode.New(v)
 	version := d.Byte()
 	b.ClassMs, b.StartMs, b.EndMs, b.UntilMs = int64(d.Uvarint()), int64(d.Uvarint()), int64(d.Uvarint()), int64(d.Uvarint())
+	b.Timed = d.Tag(1)
 	return d.Err() == nil && version == Version1 && b.ClassMs > 0
 }
 
@@ -47,7 +56,11 @@ type IDExtras struct {
 	Origin        wire.Place // the source cluster and sequence, if a mirror copied the packet
 	ByContent     bool
 	ResultUntilMs int64 // the earliest expiry time of the packet's results, or 0; set only if ByContent is true
+	UntilMs       int64 // the end of the packet's own id window, which nothing extends, or 0; requires LevelQueues
 }
+
+// ExpiryMs returns the end of the id's own window, or else of the given dedup window.
+func (x *ID) ExpiryMs(dedupWindowMs int64) int64 { return cmp.Or(x.UntilMs, x.AtMs+dedupWindowMs) }
 
 // Append appends the encoding to b.
 func (x ID) Append(b []byte) []byte {
@@ -56,7 +69,11 @@ func (x ID) Append(b []byte) []byte {
 	if x.IDExtras == (IDExtras{}) {
 		return b
 	}
-	return AppendUvarints(b, x.Origin.Cluster, x.Origin.Seq, uint64(enum.Bit[int](x.ByContent)), uint64(x.ResultUntilMs))
+	b = AppendUvarints(b, x.Origin.Cluster, x.Origin.Seq, uint64(enum.Bit[int](x.ByContent)), uint64(x.ResultUntilMs))
+	if x.UntilMs != 0 {
+		b = binary.AppendUvarint(b, uint64(x.UntilMs))
+	}
+	return b
 }
 
 // Decode reads what Append wrote.
@@ -65,7 +82,10 @@ func (x *ID) Decode(b []byte) error {
 	version := d.Byte()
 	*x = ID{Seq: Seq(d.Uvarint()), AtMs: int64(d.Uvarint()), CRC: d.Little32()}
 	if d.More() {
-		x.IDExtras = IDExtras{ReadPlace(&d), d.Uvarint() != 0, int64(d.Uvarint())}
+		x.IDExtras = IDExtras{Origin: ReadPlace(&d), ByContent: d.Uvarint() != 0, ResultUntilMs: int64(d.Uvarint())}
+	}
+	if d.More() {
+		x.UntilMs = int64(d.Uvarint())
 	}
 	if d.Err() != nil || version != Version1 {
 		return fmt.Errorf("dedup id, version %d: %v", version, d.Err()) //nolint:errorlint // the error may be nil

@@ -10,13 +10,14 @@ import (
 
 // Namespace is a namespace's record.
 type Namespace struct {
-	Cfg    NamespaceConfig
-	Counts *PacketCounts
-	Usage  DiskUsage
+	Cfg     NamespaceConfig
+	Counts  *PacketCounts
+	Usage   DiskUsage
+	Buckets []uint32 // the shared buckets that it has written to, ascending; some may be dropped
+	Idle    IdleNames
 
 	// The default namespace does not use these:
-	OldestMs int64    // its age index has no record before this time; 0: the index is empty
-	Buckets  []uint32 // the shared buckets that it has written to, ascending; some may be dropped
+	OldestMs int64 // its age index has no record before this time; 0: the index is empty
 	Removal  NamespaceRemoval
 }
 
@@ -26,7 +27,7 @@ func (ns *Namespace) Append(b []byte) []byte {
 	b = ns.Cfg.Append(append(b, Version1))
 	b = binary.AppendUvarint(binary.AppendUvarint(b, ns.Usage.Dead), ns.Usage.Elsewhere)
 	if ns.Cfg.ID == namespace.Default {
-		return ns.Usage.Spare.append(b)
+		return ns.appendOptional(b)
 	}
 	for priority := range Priorities {
 		b = binary.AppendUvarint(b, ns.Counts.Retained[priority])
@@ -34,12 +35,34 @@ func (ns *Namespace) Append(b []byte) []byte {
 	}
 	b = binary.AppendUvarint(b, ns.Counts.Bytes)
 	b = binary.AppendUvarint(b, uint64(ns.OldestMs))
+	return ns.appendOptional(ns.Removal.append(ns.appendBuckets(b)))
+}
+
+func (ns *Namespace) appendBuckets(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(ns.Buckets)))
 	previous := uint32(0)
 	for _, id := range ns.Buckets {
 		b, previous = binary.AppendUvarint(b, uint64(id-previous)), id
 	}
-	return ns.Usage.Spare.append(ns.Removal.append(b))
+	return b
+}
+
+// These tag the last parts of a namespace's record. They require LevelQueues.
+const timedBucketsSection, idleNamesSection = 1, 2
+
+// appendOptional appends the parts that most records omit.
+func (ns *Namespace) appendOptional(b []byte) []byte {
+	s, timed := &ns.Usage.Spare, ns.Cfg.ID == namespace.Default && len(ns.Buckets) > 0
+	if *s != (SpareBytes{}) || timed || ns.Idle.Any {
+		b = AppendBytes(AppendUvarints(b, s.Count, s.Unfound), s.Searched)
+	}
+	if timed {
+		b = ns.appendBuckets(append(b, timedBucketsSection))
+	}
+	if ns.Idle.Any {
+		b = AppendBytes(append(b, idleNamesSection), ns.Idle.Prefix)
+	}
+	return b
 }
 
 // Decode reads what Append wrote.
@@ -49,7 +72,7 @@ func (ns *Namespace) Decode(b []byte) error {
 	ns.Cfg.decode(&d)
 	ns.Usage = DiskUsage{Dead: d.Uvarint(), Elsewhere: d.Uvarint()}
 	if ns.Cfg.ID == namespace.Default {
-		ns.Usage.Spare.decode(&d)
+		ns.decodeOptional(&d)
 		return d.Err()
 	}
 	ns.Counts = &PacketCounts{}
@@ -57,13 +80,29 @@ func (ns *Namespace) Decode(b []byte) error {
 		ns.Counts.Retained[priority], ns.Counts.Accepted[priority] = d.Uvarint(), d.Uvarint()
 	}
 	ns.Counts.Bytes, ns.OldestMs = d.Uvarint(), int64(d.Uvarint())
+	ns.decodeBuckets(&d)
+	ns.Removal.decode(&d)
+	ns.decodeOptional(&d)
+	return d.Err()
+}
+
+func (ns *Namespace) decodeBuckets(d *decode.Decoder) {
 	for n, id := d.Uvarint(), uint32(0); n > 0 && d.Err() == nil; n-- {
 		id += uint32(d.Uvarint())
 		ns.Buckets = append(ns.Buckets, id)
 	}
-	ns.Removal.decode(&d)
-	ns.Usage.Spare.decode(&d)
-	return d.Err()
+}
+
+func (ns *Namespace) decodeOptional(d *decode.Decoder) {
+	if s := &ns.Usage.Spare; d.More() {
+		s.Count, s.Unfound, s.Searched = d.Uvarint(), d.Uvarint(), string(d.Bytes())
+	}
+	if d.Tag(timedBucketsSection) {
+		ns.decodeBuckets(d)
+	}
+	if d.Tag(idleNamesSection) {
+		ns.Idle = IdleNames{Any: true, Prefix: string(d.Bytes())}
+	}
 }
 
 // PacketCounts are the totals of one namespace in one partition.
@@ -97,19 +136,6 @@ type SpareBytes struct {
 	// start of the search, minus the bytes that were evicted since.
 	Searched string
 	Unfound  uint64
-}
-
-func (s *SpareBytes) append(b []byte) []byte {
-	if *s == (SpareBytes{}) {
-		return b
-	}
-	return AppendBytes(AppendUvarints(b, s.Count, s.Unfound), s.Searched)
-}
-
-func (s *SpareBytes) decode(d *decode.Decoder) {
-	if d.More() {
-		s.Count, s.Unfound, s.Searched = d.Uvarint(), d.Uvarint(), string(d.Bytes())
-	}
 }
 
 // NamespaceRemoval is the progress of deleting a dropped namespace's records.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/waystation/waystation/internal/decode"
+	"github.com/waystation/waystation/internal/enum"
 )
 
 // PriorityState summarises a repository's retained packets of one priority.
@@ -26,14 +27,28 @@ type Repo struct {
 	Inline        InlineRuns
 	Takers        *Takers // nil: no group with a filter by kind has unsettled packets
 	HasWaitingIDs bool    // the repository has records in the table of waiting ids
-	// Unchecked marks an unordered repository that has no record in the expiry index, and so can become Finished.
-	Unchecked      bool
-	ResultsUntilMs int64 // when its last result expires; set only if Unchecked is true
-	Producers      ProducerSet
+	// Unchecked marks an unordered or ForgetIdle repository that has no record in the expiry index, and so can become Finished.
+	Unchecked bool
+	// ForgetIdle is true if the first packet had forget_idle. Timed is true if ResultsUntilMs covers the ids too. That holds with
+	// ForgetIdle, and for an Unchecked repository that has had an id with its own window.
+	ForgetIdle, Timed bool
+	ResultsUntilMs    int64 // when its last result expires; set only if Unchecked or ForgetIdle is true
+	BaseSeq           Seq   // the sequences started above it, because a forgotten repository may have had this name; 0 if unordered
+	Producers         ProducerSet
 }
 
-// uncheckedVersion replaces Version1 in the record of an Unchecked repository, because no flag is free.
-const uncheckedVersion = 2
+// These replace Version1 in a repository's record, because no flag is free.
+const (
+	uncheckedVersion = 2
+	timedVersion     = 3 // requires LevelQueues
+)
+
+// Marks in a repository's record of timedVersion.
+const (
+	repoIsUnchecked = 1 << 0
+	repoForgetsIdle = 1 << 1
+	repoIsTimed     = 1 << 2
+)
 
 // RetainedPackets returns the number of packets of all priorities.
 func (r *Repo) RetainedPackets() (n uint64) {
@@ -76,9 +91,13 @@ func (r *Repo) flags() (f byte) {
 // stores times as deltas.
 func (r *Repo) Append(b []byte) []byte {
 	flags := r.flags()
-	if r.Unchecked {
+	switch {
+	case r.Timed || r.BaseSeq != 0:
+		marks := repoIsUnchecked*enum.Bit[byte](r.Unchecked) | repoForgetsIdle*enum.Bit[byte](r.ForgetIdle) | repoIsTimed*enum.Bit[byte](r.Timed)
+		b = AppendUvarints(append(b, timedVersion, flags, marks), uint64(r.ResultsUntilMs), uint64(r.BaseSeq))
+	case r.Unchecked:
 		b = binary.AppendUvarint(append(b, uncheckedVersion, flags), uint64(r.ResultsUntilMs))
-	} else {
+	default:
 		b = append(b, Version1, flags)
 	}
 	b = binary.AppendUvarint(b, uint64(r.LastSeq))
@@ -108,12 +127,18 @@ func (r *Repo) Append(b []byte) []byte {
 // producer's name, the string is reused: many repositories have the same producer.
 func (r *Repo) Decode(b []byte) error {
 	d := decode.New(b)
-	if r.Unchecked = d.Tag(uncheckedVersion); !r.Unchecked {
+	var flags byte
+	switch {
+	case d.Tag(uncheckedVersion):
+		r.Unchecked, flags, r.ResultsUntilMs = true, d.Byte(), int64(d.Uvarint())
+	case d.Tag(timedVersion):
+		flags = d.Byte()
+		marks := d.Byte()
+		r.Unchecked, r.ForgetIdle, r.Timed = marks&repoIsUnchecked != 0, marks&repoForgetsIdle != 0, marks&repoIsTimed != 0
+		r.ResultsUntilMs, r.BaseSeq = int64(d.Uvarint()), Seq(d.Uvarint())
+	default:
 		d.Version(Version1)
-	}
-	flags := d.Byte()
-	if r.Unchecked {
-		r.ResultsUntilMs = int64(d.Uvarint())
+		flags = d.Byte()
 	}
 	r.HasWaitingIDs = flags&repoHasWaitingIDs != 0
 	r.Producers.HasOthers = flags&repoHasOtherProducers != 0

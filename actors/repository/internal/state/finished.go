@@ -6,10 +6,34 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
+// MayForget reports whether a repository with this name may be finished, or may have been forgotten.
+func (st *Partition) MayForget(id []byte) bool {
+	if wire.IsUnorderedRepo(id) {
+		return st.LevelCostly()
+	}
+	if !st.LevelQueues() || st.FinishedSeq == 0 && st.ForgottenSeq == 0 {
+		return false
+	}
+	ns := st.Namespace(namespace.Of(id))
+	return ns != nil && ns.Idle.Covers(namespace.Plain(id))
+}
+
+// GroupsWithLanes returns a list that includes every group whose filter takes the repository. With a group for each
+// queue, visiting all groups of the namespace would cost more than the repository's packets.
+func (st *Partition) GroupsWithLanes(ns *Namespace, r *Repo) []*Group {
+	if !st.LevelQueues() {
+		return ns.Groups
+	}
+	if a := ns.AudienceOf(r); a != nil && a.Kinds == nil && a.Index.Kinds == nil {
+		return a.ByCursor
+	}
+	return ns.Groups
+}
+
 // findFinished loads a finished repository into the cache, with all its lanes. It returns nil if no bucket has
 // the repository. hash is the name's filter hash, which is the same in the buckets' filters.
 func (st *Partition) findFinished(id []byte, hash uint64) (*Repo, error) {
-	if !st.LevelFinished() || !wire.IsUnorderedRepo(id) {
+	if !st.LevelFinished() || !st.MayForget(id) {
 		return nil, nil
 	}
 	for b := range st.BucketsOf(st.Namespace(namespace.Of(id))) {

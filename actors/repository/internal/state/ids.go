@@ -28,7 +28,7 @@ func (st *Partition) DedupWindowMs(repo string) int64 {
 
 // FindID detects a duplicate by searching the buckets for a packet id, newest bucket first. An id older than the
 // dedup window is found only if a result has extended it (Machine.extendID) or its packet still waits
-// (findWaitingID). The given time must not be earlier than the log time.
+// (findWaitingID). An id with its own window is found only within that window. The given time must not be earlier than the log time.
 func (st *Partition) FindID(repo string, id []byte, now int64) (newest record.ID, found bool, err error) {
 	ns := st.Namespace(namespace.Of(repo))
 	if ns == nil {
@@ -52,7 +52,10 @@ func (st *Partition) FindID(repo string, id []byte, now int64) (newest record.ID
 			break
 		}
 	}
-	if !found || newest.AtMs+int64(ns.Limits.DedupWindowMs) <= now {
+	if newest.UntilMs > now {
+		return newest, true, nil
+	}
+	if !found || newest.UntilMs != 0 || newest.AtMs+int64(ns.Limits.DedupWindowMs) <= now {
 		if newest, found, err = st.findWaitingID(repo, id, newest, now); !found || err != nil {
 			return record.ID{}, false, err
 		}
@@ -74,7 +77,7 @@ func (st *Partition) readID(b *DedupBucket, key []byte) (x record.ID, ok bool, e
 	return x, err == nil, err
 }
 
-// SharedBucket returns one of the buckets of ids and results that the non-default namespaces share, or nil if it was dropped.
+// SharedBucket returns one of the buckets of ids and results that the namespaces share, or nil if it was dropped.
 func (st *Partition) SharedBucket(id uint32) *DedupBucket {
 	at, found := slices.BinarySearchFunc(st.SharedBuckets, id, func(b DedupBucket, id uint32) int { return cmp.Compare(b.ID, id) })
 	if !found {
@@ -83,18 +86,21 @@ func (st *Partition) SharedBucket(id uint32) *DedupBucket {
 	return &st.SharedBuckets[at]
 }
 
-// bucketCount and bucketAt list the buckets that may hold a namespace's records, by id. bucketAt
-// returns nil for one that was dropped.
+// bucketCount and bucketAt list the buckets that may hold a namespace's records, by id. The default namespace's own
+// buckets come before its timed ones. bucketAt returns nil for one that was dropped.
 func (st *Partition) bucketCount(ns *Namespace) int {
 	if ns.Cfg.ID == namespace.Default {
-		return len(st.Buckets)
+		return len(st.Buckets) + len(ns.Buckets)
 	}
 	return len(ns.Buckets)
 }
 
 func (st *Partition) bucketAt(ns *Namespace, i int) *DedupBucket {
 	if ns.Cfg.ID == namespace.Default {
-		return &st.Buckets[i]
+		if i < len(st.Buckets) {
+			return &st.Buckets[i]
+		}
+		i -= len(st.Buckets)
 	}
 	return st.SharedBucket(ns.Buckets[i])
 }
@@ -146,6 +152,9 @@ func (st *Partition) findWaitingID(repo string, id []byte, expired record.ID, no
 	}
 	if expired.Seq > x.Seq || expired.Seq == x.Seq && !st.IsRemembered(r, x, now) { // a shared bucket may still have an earlier packet with this id
 		x = expired
+	}
+	if x.UntilMs != 0 { // its own window has ended
+		return x, false, nil
 	}
 	if x.Seq == 0 || st.IsRemembered(r, x, now) {
 		return x, x.Seq != 0, nil

@@ -37,7 +37,7 @@ type Partition struct {
 	Fences            map[string]record.Fence
 	FencesByAge       []FenceByAge  // oldest first
 	Buckets           []DedupBucket // of the default namespace; oldest first
-	SharedBuckets     []DedupBucket // of all other namespaces; sorted by id
+	SharedBuckets     []DedupBucket // of all other namespaces, and the timed ones; sorted by id
 	Stats             record.Stats
 	LogTimeMs         int64
 	Applied           uint64
@@ -46,8 +46,8 @@ type Partition struct {
 	Carry             record.IDCarry
 	LastErase         uint64
 	ErasedIDs         record.ErasedIDs
-	Forgotten         uint64 // the number of unordered repositories deleted since the Machine was loaded
-	ForgottenSeq      uint64 // an upper bound on the sequences of deleted unordered repositories
+	Forgotten         uint64 // the number of repositories forgotten since the Machine was loaded
+	ForgottenSeq      uint64 // an upper bound on the sequences of forgotten repositories
 	FinishedSeq       uint64 // the highest sequence of any repository that was finished
 	SpillSurvey       SpillSurvey
 	LastDetached      storage.DetachedRange // the range that the next detached entry may extend, or zero

@@ -38,6 +38,9 @@ func (st *Partition) readResult(id record.GroupID, repo []byte, seq record.Seq, 
 	*x = Result{Seq: seq}
 	newestMs := int64(0)
 	for b := range st.BucketsOf(st.Namespace(namespace.Of(repo))) {
+		if b.Timed {
+			continue
+		}
 		key := st.Keys.Result(b.ID, id, string(repo), seq)
 		v, ok, err := st.Get(key)
 		if err != nil {

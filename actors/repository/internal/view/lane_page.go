@@ -132,7 +132,7 @@ func (m *View) LanePage(id record.GroupID, repo []byte, from, size record.Seq) (
 		return page, err
 	}
 	defer m.state.Repos.Trim()
-	from, end := max(min(from, r.LastSeq+1), 1), r.LastSeq
+	from, end := max(min(from, r.LastSeq+1), r.BaseSeq+1), r.LastSeq
 	if current := eraStart(end); from < current {
 		first, err := m.nextStored(id, r, from)
 		if err != nil {
@@ -152,8 +152,8 @@ func (m *View) LanePage(id record.GroupID, repo []byte, from, size record.Seq) (
 	if from == eraStart(from) {
 		previous, err = m.lastStored(id, r, previous)
 	}
-	if previous != 0 {
-		page.Earlier = StepBack(previous, size-1)
+	if previous > r.BaseSeq {
+		page.Earlier = max(StepBack(previous, size-1), r.BaseSeq+1)
 	}
 	return page, err
 }

@@ -14,7 +14,7 @@ func (m *View) PacketStatus(id record.GroupID, repo []byte, seq record.Seq, now 
 	}
 	defer m.state.Repos.Trim()
 	r, err := m.state.LoadRepo(repo)
-	if err != nil || seq > r.LastSeq {
+	if err != nil || seq > r.LastSeq || seq <= r.BaseSeq {
 		return x, err
 	}
 	if g.IsFiltered() && !g.TakesRepo(r.ID) {

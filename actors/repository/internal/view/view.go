@@ -71,7 +71,7 @@ func (m *View) Position(repo, producer []byte) (epoch, last uint64, known bool, 
 // can: with very many repositories, most are queried only once.
 func (m *View) peekProducer(repo, name []byte) (*record.Producer, error) {
 	r, hash, err := m.state.PeekRepoInMemory(repo)
-	if err != nil || r == nil && !m.state.RepoFilter.MayContain(hash) {
+	if err != nil || r == nil && !m.state.RepoFilter.MayContain(hash) && !m.state.MayForget(repo) {
 		return nil, err
 	}
 	if r != nil {
@@ -203,5 +203,8 @@ func (m *View) AllowsUncharged() bool { return m.state.Cfg.FeatureLevel >= recor
 // AllowsGrowth reports whether the feature level allows adding packets to an open lease.
 func (m *View) AllowsGrowth() bool { return m.state.Cfg.FeatureLevel >= record.LevelPacked }
 
-// Forgotten returns how many unordered repositories the Machine has deleted since it was loaded.
+// AllowsIDWindows reports whether the feature level allows packets with id_window.
+func (m *View) AllowsIDWindows() bool { return m.state.LevelQueues() }
+
+// Forgotten returns how many repositories the Machine has forgotten since it was loaded.
 func (m *View) Forgotten() uint64 { return m.state.Forgotten }

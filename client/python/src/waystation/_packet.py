@@ -20,7 +20,7 @@ _MAX_DURATION = 315_576_000_000  # the most seconds that a google.protobuf.Durat
 _COMPRESS_FROM = 1024
 _PRIORITIES = {"normal": 0, "high": 1, "low": 2}
 _PLAIN_OPTIONS = {"id": "packet_id"} | {
-    name: name for name in ("kind", "cost", "unordered", "id_by_content", "traceparent")
+    name: name for name in ("kind", "cost", "unordered", "id_by_content", "forget_idle", "traceparent")
 }
 
 
@@ -42,6 +42,10 @@ class PacketOptions(TypedDict, total=False):
     """The packet neither waits for the repository's other packets, nor holds them up."""
     id_by_content: bool | None
     """The node derives the id from the content, kind and metadata."""
+    id_window: float | None
+    """The id lasts for exactly this long, from a second to 7 days, even if the packet waits longer."""
+    forget_idle: bool | None
+    """If the repository is new, the node forgets it once it is idle. Its sequences need not start at 1."""
     traceparent: str | None
 
 

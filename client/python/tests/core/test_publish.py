@@ -76,6 +76,13 @@ def test_the_receipt_of_an_unordered_packet_finds_it(relay, repo, options):
     assert relay.admin.lookup_packet(receipt.repo, receipt.sequence)["packet_id"] == receipt.id
 
 
+def test_a_packet_carries_its_id_window_and_forget_idle(team):
+    with team.client() as relay:
+        receipt = relay.publish("order-1", b"x", id="paid", id_window=300, forget_idle=True)
+        packet = relay.admin.lookup_packet(receipt.repo, receipt.sequence)
+        assert packet["id_window"] and packet["forget_idle"]
+
+
 @pytest.mark.parametrize("producer", [None, "stable"])
 def test_a_refused_packet_is_reported_and_the_others_continue(team, repo, stored, producer):
     with team.client(producer=producer) as relay:

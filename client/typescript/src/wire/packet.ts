@@ -37,13 +37,17 @@ export interface PacketOptions {
   unordered?: boolean | undefined;
   /** If true, the node derives the id from the content, its encoding, the kind and the metadata. */
   idByContent?: boolean | undefined;
+  /** The id lasts for exactly this long, from a second to 7 days, even if the packet waits longer. It replaces the dedup window. */
+  idWindowMs?: number | undefined;
+  /** If true and the repository is new, the node forgets the repository once it is idle. Its sequences need not start at 1. */
+  forgetIdle?: boolean | undefined;
   /** If true, the client sends a CRC-32C, so that the node detects damage in transit. Otherwise the node computes the CRC when the packet arrives. */
   checksum?: boolean | undefined;
 }
 
 export const PACKET_OPTIONS: readonly (keyof PacketOptions)[] = [
   "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs",
-  "createdAt", "traceparent", "cost", "unordered", "idByContent", "checksum",
+  "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "checksum",
 ];
 
 /** A packet as the node sends it. Absent fields have their zero values. */
@@ -73,6 +77,7 @@ const MAX_CONTENT = 8 << 20;
 const MAX_REPO = 512;
 const UNORDERED_SUFFIX = 43;
 const MAX_DURATION_MS = 9e12; // the node counts nanoseconds in 63 bits
+const MAX_ID_WINDOW_MS = 7 * 24 * 3600 * 1000;
 const NO_BYTES = new Uint8Array();
 
 /** Throws an InvalidArgumentError unless `repo` is a valid repository name. */
@@ -121,6 +126,9 @@ function writeOptions(writer: Writer, o: PacketOptions): void {
   if (o.traceparent !== undefined) writer.string(12, checkText("traceparent", o.traceparent, 128));
   if (o.cost !== undefined) writer.uint(16, checkInteger("cost", o.cost, 0, 0xffffffff));
   writer.bool(17, checkFlag("unordered", o.unordered)).bool(18, checkFlag("idByContent", o.idByContent));
+  if (o.idWindowMs !== undefined) writer.time(22, Math.ceil(checkNumber("idWindowMs", o.idWindowMs, 1000, MAX_ID_WINDOW_MS)));
+  writer.bool(23, checkFlag("forgetIdle", o.forgetIdle));
+  if (o.idWindowMs && !o.id && !o.idByContent) throw invalid("idWindowMs", "needs an id: set id or idByContent");
   if (o.timeToLiveMs && o.deliverAfterMs && o.deliverAfterMs >= o.timeToLiveMs) throw invalid("deliverAfterMs", "must be shorter than timeToLiveMs");
   if (o.idByContent && o.id) throw invalid("id", "is set together with idByContent: remove one of them");
 }

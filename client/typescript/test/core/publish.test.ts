@@ -46,6 +46,13 @@ test("an id deduplicates, whichever client sends it", LIMIT, async () => {
   assert.deepEqual(summary(await first.publish("ids", "two", { idByContent: true })), [2, true, false]);
 });
 
+test("a packet carries its id window and forgetIdle", LIMIT, async () => {
+  const relay = team().client();
+  await relay.publish("order-1", "x", { id: "paid", idWindowMs: 300_000, forgetIdle: true });
+  const packet = await relay.admin.lookupPacket("order-1", "paid");
+  assert.deepEqual([packet.idWindowMs, packet.forgetIdle], [300_000, true]);
+});
+
 test("each unordered packet is a repository of its own", LIMIT, async () => {
   const relay = team().client();
   const receipts = await Promise.all(numbers(20).map((text) => relay.publish("unordered", text, { unordered: true })));
@@ -198,6 +205,7 @@ test("bad input is refused by the name of its field", LIMIT, async () => {
     ["options", "r", "x", "abc"], ["ttl", "r", "x", { ttl: 5 }], ["id", "r", "x", { id: 17 }], ["id", "r", "x", { id: "a", idByContent: true }],
     ["priority", "r", "x", { priority: "urgent" }], ["metadata.n", "r", "x", { metadata: { n: 1 } }], ["metadata", "r", "x", { metadata: new Map() }],
     ["timeToLiveMs", "r", "x", { timeToLiveMs: "5s" }], ["cost", "r", "x", { cost: 1.5 }], ["timeoutMs", "r", "x", { timeoutMs: NaN }],
+    ["idWindowMs", "r", "x", { id: "a", idWindowMs: 5 }], ["idWindowMs", "r", "x", { idWindowMs: 1000 }],
     ["unordered", "r", "x", { unordered: "false" }], ["idByContent", "r", "x", { idByContent: "false" }],
     ["createdAt", "r", "x", { createdAt: new Date("never") }], ["signal", "r", "x", { signal: new AbortController() }],
   ];

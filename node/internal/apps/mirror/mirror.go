@@ -160,7 +160,7 @@ func (m *Mirror) countReceipt(d *client.Delivery, r *client.Receipt) {
 	if r.Duplicate {
 		m.duplicates.Add(1)
 	}
-	hasPredecessors := d.Sequence%recoverySequenceJump > 1 && !wire.IsUnorderedRepo(d.RepoID)
+	hasPredecessors := d.Sequence%recoverySequenceJump > 1 && !wire.IsUnorderedRepo(d.RepoID) && !d.ForgetIdle
 	if r.Sequence == 1 && !r.Duplicate && hasPredecessors && m.incomplete.Add(1) == 1 {
 		m.cfg.Logger.Warn("the target gets this repository without its first packets: they were already settled by all groups, or by this group for another target. Further such repositories are only counted",
 			"repository", d.RepoID, "first_forwarded", d.Sequence)
@@ -183,7 +183,7 @@ func (m *Mirror) targetPacket(ctx context.Context, d *client.Delivery, route str
 	p := &client.Packet{
 		RepoID: d.RepoID, Content: d.Content, PacketID: d.PacketID, Priority: d.Priority,
 		ContentEncoding: d.ContentEncoding, Kind: d.Kind, CreatedAt: d.CreatedAt, Traceparent: d.Traceparent, Cost: d.Cost,
-		Metadata: make(map[string]string, len(d.Metadata)+1),
+		IDWindow: d.IDWindow, ForgetIdle: d.ForgetIdle, Metadata: make(map[string]string, len(d.Metadata)+1),
 	}
 	p.Origin, p.Root = cmp.Or(d.Origin, wire.FormatPlace(m.cfg.SourceID, d.Sequence)), m.rootOf(d)
 	maps.Copy(p.Metadata, d.Metadata)

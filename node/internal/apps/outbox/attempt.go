@@ -87,20 +87,32 @@ func (s *sender) attempt(ctx context.Context, conn *grpc.ClientConn, repo string
 	return result
 }
 
-// checkSupport returns the verdict `accepted` if all nodes support the packet's options. Older nodes silently ignore Unordered and IdByContent.
+// checkSupport returns the verdict `accepted` if all nodes support the packet's options. Older nodes silently ignore them.
 func (s *sender) checkSupport(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket) outcome {
-	if !packet.GetUnordered() && !packet.GetIdByContent() || s.supported.Load() {
+	level, flags := levelFor(packet)
+	if s.supported.Load() >= level {
 		return outcome{verdict: accepted}
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	cluster, err := waystationv1.NewWaystationClient(conn).DescribeCluster(ctx, &waystationv1.DescribeClusterRequest{})
-	if err == nil && max(cluster.GetFeatureLevel(), cluster.GetSupportedFeatureLevel()) < wire.LevelCostly {
-		return outcome{verdict: undecided, reason: fmt.Sprintf("--unordered and --id-by-content need feature level %d: update all nodes", wire.LevelCostly)}
+	if supported := max(cluster.GetFeatureLevel(), cluster.GetSupportedFeatureLevel()); err == nil && supported < level {
+		return outcome{verdict: undecided, reason: fmt.Sprintf("%s need feature level %d: update all nodes", flags, level)}
 	} else if err == nil {
-		s.supported.Store(true)
+		s.supported.Store(supported)
 	}
 	return outcomeOf(err, callTimeout)
+}
+
+// levelFor returns the feature level that a packet's options need, and the flags that set them.
+func levelFor(packet *waystationv1.CodePacket) (level uint32, flags string) {
+	switch {
+	case packet.GetIdWindow() != nil || packet.GetForgetIdle():
+		return wire.LevelQueues, "--id-window and --forget-idle"
+	case packet.GetUnordered() || packet.GetIdByContent():
+		return wire.LevelCostly, "--unordered and --id-by-content"
+	}
+	return 0, ""
 }
 
 func publish(ctx context.Context, conn *grpc.ClientConn, packet *waystationv1.CodePacket, limit time.Duration) outcome {

@@ -82,15 +82,15 @@ func fieldsOf(p Packet) *wire.PacketFields {
 		RepoID: p.RepoID, Content: p.Content, Metadata: p.Metadata, PacketID: p.PacketID, Priority: uint8(p.Priority),
 		Encoding: uint8(p.ContentEncoding), Kind: p.Kind, TimeToLive: p.TimeToLive, DeliverAfter: p.DeliverAfter,
 		CreatedAt: p.CreatedAt, Traceparent: p.Traceparent, Cost: p.Cost, Unordered: p.Unordered, IDByContent: p.IDByContent,
-		HasCRC: true, CRC: wire.ContentCRC(p.Content),
+		IDWindow: p.IDWindow, ForgetIdle: p.ForgetIdle, HasCRC: true, CRC: wire.ContentCRC(p.Content),
 	}
 	switch {
 	case !p.Unordered:
 		f.Producer, f.Epoch, f.Sequence = cmp.Or(p.Producer, rand.Text()), 1, 1
 	case p.PacketID == "" && !p.IDByContent:
 		// The node must recognize a resend, but an unordered packet cannot use a producer's position. Give it an id instead. The Webhook flag
-		// makes the node remember that id for days instead of an hour.
-		f.PacketID, f.Webhook = rand.Text(), true
+		// makes the node remember that id for days instead of an hour, and no window may shorten that.
+		f.PacketID, f.Webhook, f.IDWindow = rand.Text(), true, 0
 	}
 	return f
 }

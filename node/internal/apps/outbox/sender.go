@@ -59,7 +59,7 @@ type sender struct {
 	dialAt   time.Time
 	failures int // consecutive failures of the whole destination
 
-	supported atomic.Bool // all nodes support wire.LevelCostly; atomic because background calls use it
+	supported atomic.Uint32 // a feature level that all nodes support; atomic because background calls use it
 
 	results  chan func()
 	running  int   // number of running dials and calls

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/days"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -36,7 +37,9 @@ type Line struct {
 	Cost            uint32            `json:"cost,omitempty"`
 	Unordered       bool              `json:"unordered,omitempty"`
 	IDByContent     bool              `json:"id_by_content,omitempty"` // an import uses this field only if the packet gets no other id
-	Depth           uint32            `json:"depth,omitempty"`         // an imported packet starts at depth 0
+	IDWindow        string            `json:"id_window,omitempty"`     // an import uses this field only if the packet keeps its id
+	ForgetIdle      bool              `json:"forget_idle,omitempty"`
+	Depth           uint32            `json:"depth,omitempty"` // an imported packet starts at depth 0
 
 	ClusterID string    `json:"cluster_id,omitempty"`
 	Group     string    `json:"group,omitempty"`
@@ -66,7 +69,10 @@ func LineOf(p *waystationv1.CodePacket) Line {
 		RepoID: p.GetRepoId(), PacketID: p.GetPacketId(), Content: p.GetContent(), Metadata: p.GetMetadata(),
 		ContentEncoding: client.ContentEncoding(p.GetContentEncoding()).String(), Priority: client.Priority(p.GetPriority()).String(),
 		Kind: p.GetKind(), Traceparent: p.GetTraceparent(),
-		Cost: p.GetCost(), Unordered: p.GetUnordered(), IDByContent: p.GetIdByContent(), Depth: p.GetDepth(),
+		Cost: p.GetCost(), Unordered: p.GetUnordered(), IDByContent: p.GetIdByContent(), ForgetIdle: p.GetForgetIdle(), Depth: p.GetDepth(),
+	}
+	if window := p.GetIdWindow().AsDuration(); window != 0 {
+		l.IDWindow = window.String()
 	}
 	if p.GetCreatedAt() != nil {
 		l.CreatedAt = p.GetCreatedAt().AsTime()
@@ -74,16 +80,20 @@ func LineOf(p *waystationv1.CodePacket) Line {
 	return l
 }
 
-// Packet returns the line's packet. It fails if the priority or the encoding is unknown.
+// Packet returns the line's packet. It fails if the priority, the encoding or the id window is invalid.
 func (l *Line) Packet() (client.Packet, error) {
 	priority, priorityErr := valueOf("priority", l.Priority, wire.PriorityNames())
 	encoding, encodingErr := valueOf("content_encoding", l.ContentEncoding, wire.EncodingNames())
+	window, windowErr := days.Parse(cmp.Or(l.IDWindow, "0s"))
+	if windowErr != nil {
+		windowErr = fmt.Errorf("id_window: %q: want a duration such as 300s", l.IDWindow)
+	}
 	return client.Packet{
 		RepoID: l.RepoID, PacketID: l.PacketID, Content: l.Content, Metadata: l.Metadata,
 		ContentEncoding: client.ContentEncoding(encoding), Priority: client.Priority(priority),
 		Kind: l.Kind, CreatedAt: l.CreatedAt, Traceparent: l.Traceparent,
-		Cost: l.Cost, Unordered: l.Unordered, IDByContent: l.IDByContent && l.PacketID == "",
-	}, cmp.Or(priorityErr, encodingErr)
+		Cost: l.Cost, Unordered: l.Unordered, IDByContent: l.IDByContent && l.PacketID == "", IDWindow: window, ForgetIdle: l.ForgetIdle,
+	}, cmp.Or(priorityErr, encodingErr, windowErr)
 }
 
 // valueOf returns the value of an enum. An empty name stands for 0.

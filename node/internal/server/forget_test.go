@@ -1,0 +1,50 @@
+package server_test
+
+import (
+	"testing"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/waystation/waystation/cluster/meta"
+	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/node/internal/server"
+)
+
+func TestIDWindowAndForgetIdleThroughEachNode(t *testing.T) {
+	t.Parallel()
+	throughEachNode(t, func(t *testing.T, h keyHolder) {
+		h.n.publish("headers", "x", h.headers("Waystation-Packet-Id", "id", "Waystation-Id-Window", "5m", "Waystation-Forget-Idle", "true")...)
+		h.mustHTTP("POST /v1/repos/json/packets", `{"packet_id":"id","id_window":"300s","forget_idle":true}`, nil)
+		for _, repo := range []string{"headers", "json"} {
+			h.want("GET /v1/repos/"+repo+"/packets/id", "", codes.OK, `"id_window":"300s"`, `"forget_idle":true`)
+			testkit.Equal(t, "a resend", h.publishFields(`"repo_id":"`+repo+`","packet_id":"id","id_window":"1s"`).GetDuplicate(), true)
+		}
+		for fields, want := range map[string]string{
+			`"packet_id":"x","id_window":"0.999s"`:  "from 1 second to 7 days",
+			`"packet_id":"x","id_window":"604801s"`: "from 1 second to 7 days",
+			`"packet_id":"x","id_window":"-5s"`:     "from 1 second to 7 days",
+			`"id_window":"5s"`:                      "needs an id",
+		} {
+			h.want("Publish", `{"packet":{"repo_id":"q",`+fields+`}}`, codes.InvalidArgument, want)
+		}
+		h.publishFields(`"repo_id":"q","unordered":true,"id_window":"5s"`)
+		for _, field := range []string{`"id_window":"5s"`, `"forget_idle":true`} {
+			h.want("CreateSchedule", `{"name":"s","definition":{"cron":"0 0 * * *","packet":{"repo_id":"q",`+field+`}}}`, codes.InvalidArgument, "not allowed in a schedule")
+		}
+	})
+}
+
+func TestIDWindowAndForgetIdleRaiseTheFeatureLevel(t *testing.T) {
+	t.Parallel()
+	for _, fields := range []string{`"packet_id":"id","id_window":"5s"`, `"forget_idle":true`} {
+		dir := dataDir(t)
+		startWith(t, dir, server.Hooks{FeatureLevel: meta.FeatureSplits}).stop()
+		h := keyHolder{t: t, n: start(t, dir)}
+		h.must("CreateGroup", `{"name":"ci"}`, nil)
+		h.publishFields(`"repo_id":"r"`)
+		refusal := h.settleWith("ci", h.pullOne("ci"), `"outcome":"DONE","next":[{"packet_id":"id","id_window":"5s"}]`).GetError()
+		testkit.Prints(t, "a next packet", "next[0].id_window 16", refusal.GetField(), h.n.describe().GetFeatureLevel())
+		h.publishFields(`"repo_id":"r",` + fields)
+		testkit.Equal(t, "level", h.n.describe().GetFeatureLevel(), uint32(meta.FeatureQueues))
+	}
+}
