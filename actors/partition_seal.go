@@ -17,7 +17,7 @@ import (
 //   - A replica that has applied the seal ends its term, and ignores every LeaderStart.
 //   - A read barrier fails if the seal is applied when it completes. The children start only after the seal is
 //     committed. A barrier that begins later either finds no majority, or waits until its replica has applied the seal.
-//     So a successful read or renewal has arrived before the children started, and they give each lease its full length.
+//     So a successful read or renewal has arrived before the children started, and they give each lease its full length or its stored end.
 
 var errSealLevel = errors.New("its feature level is too low")
 

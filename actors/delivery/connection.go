@@ -122,7 +122,7 @@ func (h *Connection) Settle(list []Settlement, done func([]SettleReply)) {
 	h.s.g.settle(h.s, list, done)
 }
 
-// Renew extends leases of the session's group by their full length. done is called as in Settle.
+// Renew extends leases of the session's group by their full length, or as LeaseRef.LeaseMs says. done is called as in Settle.
 func (h *Connection) Renew(list []LeaseRef, done func([]RenewReply)) {
 	h.s.markAlive()
 	h.s.g.renew(list, done)

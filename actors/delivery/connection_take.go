@@ -131,7 +131,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 			if !ok {
 				break
 			}
-			attempt := uint32(1)
+			attempt := 1 + l.expired.Count(l.priority, it.Seq)
 			if at == 0 {
 				attempt = l.attempt
 			}

@@ -87,7 +87,7 @@ func (d *Service) DescribeLease(f *diagnosis.Facts) (rate float64) {
 	if l == nil || l.token != f.Lane.Token {
 		return 0
 	}
-	f.LeasedUntilMs = time.Now().Add(time.Duration(l.expiresAt.Load()) - d.mono()).UnixMilli()
+	f.LeasedUntilMs = l.wallEndMs()
 	if f.Lane.LeasedMs == 0 { // the state has only the session's name
 		f.Lane.Holder.Name = l.s.displayName()
 	}

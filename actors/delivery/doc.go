@@ -16,6 +16,7 @@
 //	backlog.go        letting new packets go before a backlog
 //	lease_timing.go   spans, and slow packets
 //	renew.go          renewals
+//	renew_logged.go   renewals with a length, and leases with a stored end
 //	revoke.go         leases that a cancel, seek or purge ends
 //	*_limiter.go      pacing of groups and workers
 //	borrower*.go      a partition's share of a group's limits, and holds
@@ -27,7 +28,7 @@
 //
 // A lease survives a change of leader. Its grant and settlements are in the log, so every replica has its token,
 // its session name and its unsettled packets. Only the deadline is in the leader's memory, because renewals are
-// not logged.
+// not logged. The exception is a lease with a stored end, which a new leader keeps (renew_logged.go).
 //
 // The old leader refuses the settlements and renewals that it has not answered (suspendAll). The entry node or
 // the client then sends them again under the same token. The new leader loads all open leases before it serves

@@ -59,7 +59,7 @@ func TestExtraPacketsRefundNoAsk(t *testing.T) {
 		"failure": func(_ *deliveryHarness, w *testWorker) { w.settle(retry(&w.take(1)[0], "no")).want("OK") },
 		"return": func(_ *deliveryHarness, w *testWorker) {
 			x := w.take(1)[0]
-			w.Return([]LeaseRef{{x.Repo, x.Token}})
+			w.Return([]LeaseRef{{Repo: x.Repo, Token: x.Token}})
 		},
 		"unreadable": func(d *deliveryHarness, w *testWorker) {
 			d.tap("r").failPayloads(fmt.Errorf("no disk"))

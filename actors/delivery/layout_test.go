@@ -88,7 +88,7 @@ func TestSessionKeepsItsLeasesAcrossSplits(t *testing.T) {
 			}
 		}
 		for _, x := range held {
-			replies := testkit.Must(d.service.Renew(t.Context(), "g", []LeaseRef{{x.Repo, x.Token}}))
+			replies := testkit.Must(d.service.Renew(t.Context(), "g", []LeaseRef{refOf(&x)}))
 			testkit.Equal(t, "refusal of a renewal", replies[0].Refusal, nil)
 		}
 		w.allDone(held)

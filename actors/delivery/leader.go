@@ -22,6 +22,8 @@ import (
 type partitionLeader struct {
 	hasCharged atomic.Bool // true once a group has had an active limit, which proves that the feature level is at least LevelCostly
 
+	hasLevelQueues atomic.Bool // see storesLeaseEnds
+
 	service   *Service
 	partition Partition
 	id        repository.PartitionID
@@ -38,6 +40,8 @@ type partitionLeader struct {
 	arrivalBuf    []actors.Arrival
 	earlyBuf      []*readyWindow
 
+	afterLanes func() // runs once the current entry's lanes are in the windows; only the partition loop uses it
+
 	mu                sync.Mutex
 	term              uint64 // 0: this node does not lead
 	serving           bool   // this node leads and has loaded the leases
@@ -49,7 +53,7 @@ type partitionLeader struct {
 	busy              busyWindows
 	workersCheckedAt  time.Duration // see checkWorkers
 	queuedRenewals    []renewRequest
-	roundRenewals     []renewRequest // wait for the read barrier
+	roundRenewals     []renewRequest // wait for the read barrier, or for their entry
 	confirmedRenewals []renewRequest // the barrier confirmed this leader
 	failedRenewals    []renewRequest // the barrier failed
 

@@ -16,8 +16,8 @@ type laneKey struct {
 }
 
 // loadLeases runs at the start of a term. It adopts the open leases from the applied state, and
-// gives each its full length again, because renewals are not in the log. It then opens the groups'
-// windows. It returns false if the term ended first.
+// gives each its full length again, because renewals are not in the log. A lease with a stored end keeps
+// that end instead. loadLeases then opens the groups' windows. It returns false if the term ended first.
 func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	var open []repository.Lease
 	byID := map[repository.GroupID]repository.GroupConfig{}
@@ -67,7 +67,10 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	pl.leases, pl.serving = leases, true
 	now := pl.service.mono()
 	for _, l := range leases {
-		pl.deadlines.Set(&l.deadline, l.restart(now))
+		pl.startDeadlineLocked(l, now+l.inheritedTime())
+		l.mu.Lock()
+		l.promisedMs = min(l.promisedMs, l.wallEndMs())
+		l.mu.Unlock()
 	}
 	revoked := pl.earlyRevocations
 	pl.earlyRevocations = nil
@@ -109,7 +112,8 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 		return nil
 	}
 	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && l.endsAt(res.Packets[len(res.Packets)-1].Seq) {
-		l.restart(pl.service.mono())
+		l.storedEndMs = res.EndMs
+		l.runUntil(pl.service.mono() + l.inheritedTime())
 		l.resume(res.Packets[0].Seq, holds)
 		return l
 	}
@@ -119,10 +123,10 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	}
 	defer s.unref()
 	l := newLease(s, pl, x.Repo, x.LeaseMs, &res)
-	l.restart(pl.service.mono())
+	l.runUntil(pl.service.mono() + l.inheritedTime())
 	l.redelivered = true
 	l.batch.MarkInherited()
-	l.promisedMs = time.Now().UnixMilli() + int64(x.LeaseMs)
+	l.promisedMs = l.wallEndMs()
 	s.mu.Lock()
 	s.linkLease(l)
 	s.credit.Hold(len(res.Packets))
@@ -155,12 +159,25 @@ func (pl *partitionLeader) registerLease(l *openLease, term uint64) bool {
 		pl.deadlines.Remove(&old.deadline) // old has ended, but its session has not processed that yet
 	}
 	pl.leases[key] = l
-	earliest := pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
+	earliest := pl.startDeadlineLocked(l, pl.service.mono()+l.length())
 	pl.mu.Unlock()
 	if earliest {
 		pl.wake()
 	}
 	return true
+}
+
+// startDeadlineLocked sets a lease's first deadline in this term, and reports whether it is the earliest. The caller holds pl.mu.
+func (pl *partitionLeader) startDeadlineLocked(l *openLease, end time.Duration) (earliest bool) {
+	if l.times = nil; l.storedEndMs != 0 {
+		l.setEnd(end)
+	}
+	return pl.deadlines.Set(&l.deadline, l.runUntil(end))
+}
+
+// isOpenLocked reports whether the lease may still be renewed. The caller holds pl.mu.
+func (pl *partitionLeader) isOpenLocked(l *openLease) bool {
+	return pl.serving && pl.leases[l.key()] == l && !l.expiring
 }
 
 // findLease returns the lane's lease or nil. The lease is current only if serving is true.
@@ -171,11 +188,16 @@ func (pl *partitionLeader) findLease(g repository.GroupID, repo string) (l *open
 }
 
 // extendLease restarts the deadline after a settlement, which shows that the worker is alive. The
-// expiry time that was promised to the worker does not change.
+// expiry time that was promised to the worker does not change. A lease with a stored end is not
+// extended, and may end earlier.
 func (pl *partitionLeader) extendLease(l *openLease) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
-	if pl.leases[l.key()] == l && !l.expiring {
+	switch {
+	case !pl.isOpenLocked(l):
+	case l.times != nil:
+		pl.shortenLocked(l)
+	default:
 		pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
 	}
 }
@@ -199,15 +221,19 @@ func (pl *partitionLeader) expireLeases(next time.Duration) time.Duration {
 			}
 			return next
 		}
-		l := d.Value
-		l.expiring = true
-		op := pl.service.newSettleOp()
-		op.l, op.s, op.leader, op.expire = l, l.s, pl, true
-		op.arrivals.add(pl.service.mono())
-		op.cmd = l.expiry()
-		l.s.refs.Add(1)
-		cb.settles = append(cb.settles, op)
+		cb.settles = append(cb.settles, pl.beginExpiryLocked(d.Value))
 	}
+}
+
+// beginExpiryLocked returns the expiry of a lease that has left pl.deadlines. The caller holds pl.mu.
+func (pl *partitionLeader) beginExpiryLocked(l *openLease) *settleOp {
+	l.expiring = true
+	op := pl.service.newSettleOp()
+	op.l, op.s, op.leader, op.expire = l, l.s, pl, true
+	op.arrivals.add(pl.service.mono())
+	op.cmd = l.expiry()
+	l.s.refs.Add(1)
+	return op
 }
 
 // retryExpiry schedules another attempt after an expiry command was not applied.

@@ -26,6 +26,11 @@ type openLease struct {
 	suspect            bool // the first packet may have crashed its workers
 	startsFirst        bool // see Delivery.StartsFirst
 
+	priority    repository.Priority
+	expired     *repository.ExpiredLeases // earlier attempts at the packets after the first
+	storedEndMs int64                     // the stored end at the grant or at the start of the term, as log time; 0: none
+
+	times     *lease.EndTimes            // not nil if the lease has a stored end; guarded by leader.mu
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
 	expiresAt atomic.Int64               // in ns on the monotonic clock
@@ -49,6 +54,7 @@ type openLease struct {
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
+		priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()
 	l.batch.Reset(res.Packets)
@@ -71,9 +77,12 @@ func (l *openLease) length() time.Duration { return time.Duration(l.leaseMs) * t
 
 // restart makes the lease run for its full length from now.
 func (l *openLease) restart(now time.Duration) (until time.Duration) {
-	until = now + l.length()
-	l.expiresAt.Store(int64(until))
-	return until
+	return l.runUntil(now + l.length())
+}
+
+func (l *openLease) runUntil(end time.Duration) time.Duration {
+	l.expiresAt.Store(int64(end))
+	return end
 }
 
 // isExpired reports whether the lease's time has passed. Its expiry may not be applied yet.
@@ -172,20 +181,23 @@ func (l *openLease) refundable(unstarted uint32) uint32 {
 }
 
 // expiry returns the command that ends an expired lease. The command counts an attempt only if the worker has
-// received at least one of the unsettled packets.
+// received at least one of the unsettled packets. The caller holds the leader's lock.
 func (l *openLease) expiry() repository.Settle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.refundable(l.batch.Unstarted())}
 	if !l.redelivered && l.batch.NoneDelivered() {
 		s.Kind = repository.SettleRelease
+	} else if l.times != nil {
+		s.Failed = l.batch.LastReceived()
 	}
 	return s
 }
 
 // endExpired ends a lease whose expiry was applied. The packets that the worker holds keep using
-// its credit until the worker is heard from, so that a hung worker gets no more.
-func (l *openLease) endExpired() { l.endWith(refusedStale, true) }
+// its credit until the worker is heard from, so that a hung worker gets no more. That does
+// not apply if the worker has requested the expiry.
+func (l *openLease) endExpired(requested bool) { l.endWith(refusedStale, !requested) }
 
 // end removes a lease that is no longer in the applied state. Its pending settlements are refused
 // with why, or as stale if why is nil.

@@ -152,7 +152,7 @@ func TestReplacedHandleChangesNothing(t *testing.T) {
 			old.Close()
 			held := w.atOnce()
 			testkit.Equal(t, "delivered", len(held), 1)
-			w.Return([]LeaseRef{{held[0].Repo, held[0].Token + 1}})
+			w.Return([]LeaseRef{{Repo: held[0].Repo, Token: held[0].Token + 1}})
 			w.allDone(held)
 			w.End(refuse.Loading)
 			testkit.Equal(t, "errors", []error{old.Err(), w.Err()}, []error{refusedReplaced, refuse.Loading})

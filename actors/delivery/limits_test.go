@@ -87,7 +87,7 @@ func TestRequestLimits(t *testing.T) {
 			bound("uncharged", 2, other, func(n int) error { return settle(func(x *Settlement) { x.Outcome, x.Uncharged = Outcome(n), true }) })
 			bound("retry_after_ms", 2, other, func(n int) error { return settle(func(x *Settlement) { x.Outcome, x.RetryAfterMs = Outcome(n), 1 }) })
 		}
-		bound("repo_id", 512, 513, func(n int) error { return renew(LeaseRef{text(n), 1}) })
+		bound("repo_id", 512, 513, func(n int) error { return renew(LeaseRef{Repo: text(n), Token: 1}) })
 		bound("max", 1024, 1025, func(n int) error { return testkit.ErrorOf(s.Pull(ctx, PullConfig{Group: "g", Max: uint32(n)})) })
 		bound("wait_ms", 60_000, 60_001, func(n int) error { return testkit.ErrorOf(s.Pull(ctx, PullConfig{Group: "g", WaitMs: uint32(n)})) })
 		bound("wait_ms", 60_000, 60_001, func(n int) error {

@@ -12,7 +12,12 @@ func (d *Service) LeaderStarted(p *actors.Partition, term uint64) {
 
 // LanesReady implements actors.PartitionListener. It keeps only the repository names of events.
 func (d *Service) LanesReady(p *actors.Partition, events []repository.LaneEvent) {
-	d.leaders.Get(p.ID()).addLanes(events)
+	pl := d.leaders.Get(p.ID())
+	pl.addLanes(events)
+	if f := pl.afterLanes; f != nil {
+		pl.afterLanes = nil
+		f()
+	}
 }
 
 // OfferEarlyGrants implements actors.PartitionListener. If workers are waiting, it grants the packets of idle

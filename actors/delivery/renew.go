@@ -6,7 +6,6 @@ import (
 
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/namespace"
 )
 
 // renewRequest is the renewal of one lease.
@@ -15,6 +14,12 @@ type renewRequest struct {
 	index     int
 	l         *openLease
 	arrivedMs int64 // wall clock; the promised time counts from here
+
+	hasLength bool
+	length    time.Duration
+	seq       repository.Seq
+	refusal   *refuse.Refusal // set when its round begins, like logged
+	logged    *loggedRenewal  // nil: the lease has no stored end
 }
 
 type renewCall struct{ done func([]RenewReply) }
@@ -46,17 +51,25 @@ func (g *consumerGroup) renew(list []LeaseRef, done func([]RenewReply)) {
 			refused = append(refused, RenewReply{Index: i, Repo: x.Repo, Token: x.Token, Refusal: refusal})
 		}
 	}
+	for i := range list { // only now, so that the call's renewals share an entry
+		if list[i].LeaseMs != nil {
+			g.service.leaderOf(list[i].Repo).hurryRenewals()
+		}
+	}
 	if len(refused) > 0 {
 		done(refused)
 	}
 }
 
 func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r renewRequest) *refuse.Refusal {
-	if repo := namespace.Plain(x.Repo); repo == "" || len(repo) > maxRepoName {
-		return refuse.Invalid("repo_id", "must be 1 to 512 bytes of UTF-8")
+	if refusal := x.check(); refusal != nil {
+		return refusal
 	}
-	if x.Token == 0 {
-		return refuse.Invalid("lease_token", "must be the token of the delivery")
+	if x.LeaseMs != nil {
+		if !pl.storesLeaseEnds() {
+			return refusedLengthLevel
+		}
+		r.hasLength, r.length, r.seq = true, time.Duration(*x.LeaseMs)*time.Millisecond, x.Seq
 	}
 	pl.mu.Lock()
 	if !pl.serving {
@@ -73,42 +86,71 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 	pl.queuedRenewals = append(pl.queuedRenewals, r)
 	pl.mu.Unlock()
 	l.s.recordMessageTime()
-	if first {
+	if first && !r.hasLength {
 		pl.wake()
 	}
 	return nil
 }
 
-// renewEvery is the minimum time between two renewal rounds of a partition.
-const renewEvery = 50 * time.Millisecond
+// hurryRenewals starts the next round as early as possible.
+func (pl *partitionLeader) hurryRenewals() {
+	pl.mu.Lock()
+	if len(pl.queuedRenewals) > 0 {
+		pl.nextRoundAt = 0
+	}
+	pl.mu.Unlock()
+	pl.wake()
+}
 
-// runRenewals answers finished renewals, and starts a new round at most once per renewEvery. Renewals are not written to
-// the log: one read barrier confirms all renewals that arrived before the barrier started. The argument is the time at
-// which the caller plans to call runRenewals again. The result is that time, or an earlier time if a round is due sooner.
+const (
+	// renewEvery is the minimum time between two renewal rounds of a partition, unless a renewal has a length.
+	renewEvery = 50 * time.Millisecond
+	// maxRoundRenewals limits the size of a round's entry.
+	maxRoundRenewals = 4096
+)
+
+// runRenewals answers finished renewals, and starts a new round if one is due. Most renewals are not written to the log:
+// one read barrier confirms all renewals that arrived before the barrier started. If a lease has a stored end, an entry
+// replaces the barrier (renew_logged.go). The argument is the time at which the caller plans to call runRenewals again.
+// The result is that time, or an earlier time if a round is due sooner.
 func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {
-	now := pl.service.mono()
 	pl.mu.Lock()
 	answered, failed := pl.confirmedRenewals, pl.failedRenewals
 	pl.confirmedRenewals, pl.failedRenewals = nil, nil
-	begin := len(pl.queuedRenewals) > 0 && len(pl.roundRenewals) == 0
-	if begin && now < pl.nextRoundAt {
-		next, begin = min(next, pl.nextRoundAt), false
-	}
-	number := pl.roundNumber
-	if begin {
-		pl.roundRenewals, pl.queuedRenewals = pl.queuedRenewals, nil
-		pl.nextRoundAt = now + renewEvery
-	}
+	waiting := len(pl.queuedRenewals) > 0 && len(pl.roundRenewals) == 0
 	pl.mu.Unlock()
-	if begin {
+	answerRenewals(answered, pl.applyRenewal) // first, because the next round may change the same leases
+	answerRenewals(failed, func(*renewRequest) (int64, *refuse.Refusal) { return 0, refuse.NotLeader })
+	if !waiting {
+		return next
+	}
+	return pl.beginRound(next)
+}
+
+// beginRound starts a round for the queued renewals, if it is due. Its argument and result are those of runRenewals.
+func (pl *partitionLeader) beginRound(next time.Duration) time.Duration {
+	pl.mu.Lock()
+	now := pl.service.mono()
+	if now < pl.nextRoundAt {
+		defer pl.mu.Unlock()
+		return min(next, pl.nextRoundAt)
+	}
+	if all := pl.queuedRenewals; len(all) > maxRoundRenewals {
+		pl.roundRenewals, pl.queuedRenewals = all[:maxRoundRenewals], all[maxRoundRenewals:]
+	} else {
+		pl.roundRenewals, pl.queuedRenewals, pl.nextRoundAt = all, nil, now+renewEvery
+	}
+	number, term, logged := pl.roundNumber, pl.term, pl.moveEndsLocked(pl.roundRenewals, now)
+	pl.mu.Unlock()
+	if len(logged) > 0 {
+		pl.logRound(number, term, logged)
+	} else {
 		pl.partition.Barrier(func(err error) { pl.finishRound(number, err) })
 	}
-	answerRenewals(answered, pl.applyRenewal)
-	answerRenewals(failed, func(*renewRequest) (int64, *refuse.Refusal) { return 0, refuse.NotLeader })
 	return next
 }
 
-// finishRound is the callback of a round's barrier. It may arrive after the term has ended and the
+// finishRound is the callback of a round's barrier or entry. It may arrive after the term has ended and the
 // round was refused. It is then ignored, because newer renewals need a barrier that started after
 // them.
 func (pl *partitionLeader) finishRound(number uint64, err error) {
@@ -131,9 +173,15 @@ func (pl *partitionLeader) finishRound(number uint64, err error) {
 // applyRenewal restarts the lease's deadline from now. The time that is promised to the worker
 // counts from the renewal's arrival, so it ends first.
 func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refusal *refuse.Refusal) {
+	switch {
+	case r.refusal != nil:
+		return 0, r.refusal
+	case r.logged != nil:
+		return r.logged.answer()
+	}
 	l := r.l
 	pl.mu.Lock()
-	if pl.leases[l.key()] != l || l.expiring || !pl.serving {
+	if !pl.isOpenLocked(l) {
 		defer pl.mu.Unlock()
 		return 0, pl.staleRefusalLocked(l.key(), l.token)
 	}

@@ -212,7 +212,7 @@ func TestEachLeaseOfARenewalGetsItsOwnReply(t *testing.T) {
 		d.send("b", 1)
 		b := d.pull(PullConfig{LeaseMs: 5000})[0]
 		now := time.Now().UnixMilli()
-		testkit.Equal(t, "replies", testkit.Must(d.service.Renew(t.Context(), "g", []LeaseRef{refOf(&a), {"x", 1}, refOf(&b)})),
+		testkit.Equal(t, "replies", testkit.Must(d.service.Renew(t.Context(), "g", []LeaseRef{refOf(&a), {Repo: "x", Token: 1}, refOf(&b)})),
 			[]RenewReply{{0, "a", a.Token, now + 1000, nil}, {1, "x", 1, 0, refusedStale}, {2, "b", b.Token, now + 5000, nil}})
 	})
 }

@@ -53,7 +53,7 @@ func TestCancelRevokesTheLeaseAndReturnsItsCredit(t *testing.T) {
 
 		again := w.want(2, seqs([]Delivery{{Repo: "r", Seq: 1}, {Repo: "r", Seq: 3}}))
 		testkit.Equal(t, "uncharged, under a higher token", again[0].Attempt == 1 && again[0].Token > old[0].Token, true)
-		renewed := testkit.Must(d.service.Renew(t.Context(), "g", []LeaseRef{{"r", old[0].Token}}))
+		renewed := testkit.Must(d.service.Renew(t.Context(), "g", []LeaseRef{refOf(&old[0])}))
 		settled := testkit.Must(d.service.Settle(t.Context(), "g", dones(old[1:2])))
 		testkit.Equal(t, "renewal", refusalText(renewed[0].Refusal), "STALE_LEASE revoked")
 		testkit.Equal(t, "settlement", refusalText(settled[0].Refusal), "STALE_LEASE revoked")

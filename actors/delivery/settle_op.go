@@ -17,6 +17,7 @@ type settleOp struct {
 	step        uint32
 	arrivals    arrivals
 	expire      bool
+	requested   bool // a renewal has caused the expiry, so the worker is alive
 	alreadyDead bool // a late settlement repeats the failure of a dead letter
 	lateTicket  settleTicket
 	repo        string
@@ -104,7 +105,7 @@ func (op *settleOp) finishExpiry(cb *commandBatch) {
 			l.s.adaptRate(now, now, 0, true)
 			l.s.countForVariant(1, repository.SettleExpire, l.attempt, &metric.Tally{})
 		}
-		l.endExpired()
+		l.endExpired(op.requested)
 	case op.out.Code == repository.UnknownGroup: // the group was deleted
 		l.end(nil)
 	default: // another command has ended the lease, and its result cleans up

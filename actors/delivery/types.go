@@ -144,6 +144,24 @@ type SettleReply struct {
 type LeaseRef struct {
 	Repo  string
 	Token repository.Token
+	// LeaseMs, if not nil, makes a renewal end the lease this long from now: 0 to 43,200,000. It requires repository.LevelQueues.
+	LeaseMs *uint32
+	// Seq, if not 0, gives that time to one packet. The lease ends when the times of all its unsettled packets have passed.
+	Seq repository.Seq
+}
+
+func (x *LeaseRef) check() *refuse.Refusal {
+	switch repo := namespace.Plain(x.Repo); {
+	case repo == "" || len(repo) > maxRepoName:
+		return refuse.Invalid("repo_id", "must be 1 to 512 bytes of UTF-8")
+	case x.Token == 0:
+		return refuse.Invalid("lease_token", "must be the token of the delivery")
+	case x.LeaseMs != nil && *x.LeaseMs > maxLeaseMs:
+		return refuse.Invalid("lease_ms", "must be at most 43,200,000 (12 hours)")
+	case x.LeaseMs == nil && x.Seq != 0:
+		return refuse.Invalid("lease_ms", "is required in a renewal with a sequence")
+	}
+	return nil
 }
 
 // RenewReply answers one renewal.

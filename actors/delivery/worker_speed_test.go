@@ -13,10 +13,10 @@ import (
 func (w *testWorker) leases(each time.Duration) int {
 	list := map[LeaseRef][]Delivery{}
 	got := w.take(1)
-	first := LeaseRef{got[0].Repo, got[0].Token}
+	first := refOf(&got[0])
 	for ; len(got) > 0; got = w.Take(1000, nil) {
 		for i := range got {
-			l := LeaseRef{got[i].Repo, got[i].Token}
+			l := refOf(&got[i])
 			list[l] = append(list[l], got[i])
 		}
 	}

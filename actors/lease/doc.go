@@ -24,6 +24,7 @@
 //   - [Batch] (batch*.go) takes one lease's settlements in any order, and returns each [Step] to propose and the
 //     answers to the worker. The steps settle the lease's packets in order. The first failure ends the lease.
 //   - [Deadlines] (deadlines.go) takes renewals and the time, and returns the expired leases.
+//   - [EndTimes] (end_times.go) takes the times that renewals give to single packets, and returns the lease's end.
 //   - [Borrower] (borrower.go) takes a partition's share of a group's limits. It returns the grants that fit, the
 //     share to give back, and the request to the partition that lends the limits.
 //   - [Lender] (lender.go) takes those requests, and returns the loans to propose and the answers.

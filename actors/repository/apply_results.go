@@ -37,6 +37,7 @@ type Results struct {
 	Scheduled      []ScheduledResult
 	Grants         []GrantResult
 	Settles        []SettleOutcome
+	Renewals       []SettleOutcome
 	Dead           []DeadOutcome
 	Lanes          []LaneEvent
 	NewDeadLetters []DeadLetterCount
@@ -71,7 +72,7 @@ func (r *Results) Reset() {
 		Publish:   r.Publish[:0], Grants: r.Grants[:0], Settles: r.Settles[:0], Dead: r.Dead[:0],
 		Lanes: r.Lanes[:0], NewDeadLetters: r.NewDeadLetters[:0], items: r.items[:0],
 		Revoked: r.Revoked[:0], Withdrawn: r.Withdrawn[:0], withdrawnKeys: r.withdrawnKeys[:0], changedGroups: r.changedGroups[:0],
-		Superseded: r.Superseded[:0], Held: r.Held[:0], Outputs: r.Outputs[:0], Expedited: r.Expedited[:0],
+		Superseded: r.Superseded[:0], Held: r.Held[:0], Outputs: r.Outputs[:0], Expedited: r.Expedited[:0], Renewals: r.Renewals[:0],
 	}
 }
 

@@ -69,6 +69,9 @@ const (
 	// This command requires LevelSplits.
 	cmdSeal = 70
 
+	// This command requires LevelQueues.
+	cmdRenew = 75
+
 	commandHeader = 6
 )
 
@@ -105,7 +108,7 @@ type Settle struct {
 	Token   Token
 	Through Seq // 0: nothing is done
 	Kind    SettleKind
-	Failed  Seq
+	Failed  Seq // with SettleExpire: the last packet that the worker has received, or 0; see retriesForEver
 	Error   []byte
 	Results []SettleResult // of the packets that are done
 	// RetryAfterMs is the minimum delay of a SettleRetry, capped at one day. The group's back-off

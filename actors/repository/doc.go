@@ -36,6 +36,7 @@
 //	grant a lease              grant.go         applyGrant, grantLane
 //	add packets to a lease     grow.go          growLease, mayGrow
 //	settle or expire a lease   settle.go        applySettle, settleLane, endLease
+//	store a lease's end        renew.go         applyRenewal
 //	expire by time to live     expire.go        applyExpire
 //	sweep by retention         sweep.go         applySweep
 //	drop old ids, producers    housekeep.go     applyHousekeep

@@ -155,7 +155,7 @@ func (m *Machine) selectForGrant(g *state.Group, r *state.Repo, l *state.Lane, p
 func (m *Machine) selectUnexpired(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, maxItems int, maxBytes uint64) (readyMs int64, err error) {
 	for expiredHeads := 0; ; expiredHeads++ {
 		limit := maxItems
-		if l.Heads[priority].NotBeforeMs != 0 {
+		if l.Heads[priority].NotBeforeMs != 0 && !m.retriesForEver(g) {
 			limit = 1 // a packet that failed is delivered alone
 		}
 		expired, readyMs, err := m.pickAfter(g, r, l, priority, l.Cursors[priority], limit, maxBytes)
@@ -244,18 +244,21 @@ func (m *Machine) pickWithRedriven(g *state.Group, r *state.Repo, l *state.Lane,
 func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, session []byte, leaseMs uint32, res *GrantResult) {
 	h := &l.Heads[priority]
 	if first := m.picked[0].Seq; h.Seq != first {
-		*h = record.HeadAttempts{Seq: first}
+		*h = record.HeadAttempts{Seq: first, Attempts: l.Expired.Count(priority, first)}
 	}
 	h.Attempts++ // counted at the grant, so that a packet that crashes its workers uses up its attempts
 	l.Token, l.LeasePriority, l.LeaseLast = Token(m.index), priority, m.picked[len(m.picked)-1].Seq
 	l.LeaseMs, l.Dirty = leaseMs, true
+	if m.retriesForEver(g) {
+		l.LeaseEndMs = m.state.LogTimeMs + int64(leaseMs)
+	}
 	if l.Session != string(session) { // a lane often keeps its worker: avoid the allocation
 		l.Session = string(session)
 	}
 	*res = GrantResult{
 		Code: OK, Token: l.Token, Priority: priority, Attempt: h.Attempts,
 		Packets: m.keepPicked(), More: r.Priorities[priority].Last > l.LeaseLast || l.Redriven[priority] > 0,
-		Suspect: h.Failures.AllSilent(),
+		Suspect: h.Failures.AllSilent(), EndMs: l.LeaseEndMs, Expired: l.Expired,
 	}
 	if l.ByKind {
 		res.More = l.Taken[priority]+l.Redriven[priority] > uint64(len(m.picked))

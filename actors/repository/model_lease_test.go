@@ -82,7 +82,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 		if m.ahead {
 			most = n
 		}
-		if l.heads[priority].notBefore != 0 || l.group.onePerLease() {
+		if l.heads[priority].notBefore != 0 && l.group.cfg.MaxAttempts != 0 || l.group.onePerLease() {
 			most = 1
 		}
 		for _, p := range next {

@@ -15,6 +15,7 @@ type (
 	Ref             = record.Ref
 	Worker          = record.Worker
 	Failure         = record.Failure
+	ExpiredLeases   = record.ExpiredLeases
 	SettleKind      = record.SettleKind
 	Mark            = record.Mark
 	MarkKind        = record.MarkKind

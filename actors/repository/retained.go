@@ -69,7 +69,7 @@ func (m *Machine) setCursor(g *state.Group, r *state.Repo, l *state.Lane, priori
 	if l.Heads[priority].Seq <= to {
 		l.Heads[priority] = record.HeadAttempts{}
 	}
-	l.InPlace[priority] = l.InPlace[priority].After(to)
+	l.InPlace[priority], l.Expired = l.InPlace[priority].After(to), l.Expired.After(priority, l.Cursors[priority])
 	l.Dirty = true
 	m.trimRunCache(r, l, priority)
 	m.touchLane(g, r, l)

@@ -133,7 +133,7 @@ func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s 
 // of the first unsettled one.
 func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Settle) (dead bool, err error) {
 	priority, token, worker := l.LeasePriority, l.Token, l.Leaseholder()
-	l.Worker, l.LeasedMs = nil, 0
+	l.Worker, l.LeasedMs, l.LeaseEndMs = nil, 0, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: min(l.Cursors[priority], l.LeaseLast)})
 	complete := l.Cursors[priority] >= l.LeaseLast
 	l.Token, l.LeaseMs, l.Dirty = 0, 0, true
@@ -167,6 +167,9 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	} else {
 		dead, err = m.failCharged(g, r, l, &x, failure, uint64(token), s.Kind == SettleDead)
 	}
+	if s.Kind == SettleExpire && s.Failed > x.Info.Seq && m.retriesForEver(g) {
+		l.Expired = l.Expired.Add(priority, s.Failed)
+	}
 	if !dead {
 		m.state.NoteSuspect(g.Cfg.ID, r.ID, len(l.Heads[priority].Failures))
 	} else if g.Cfg.OrderPolicy != OrderSkip {
@@ -197,7 +200,7 @@ const maxUnchargedSteps = 6
 func (m *Machine) failUncharged(g *state.Group, l *state.Lane, x *record.Packet, failure Failure, seed uint64) {
 	h := &l.Heads[l.LeasePriority]
 	if h.Seq != x.Info.Seq { // it failed in mid-batch, so the grant counted no attempt for it
-		*h = record.HeadAttempts{Seq: x.Info.Seq}
+		*h = record.HeadAttempts{Seq: x.Info.Seq, Attempts: l.Expired.Count(l.LeasePriority, x.Info.Seq)}
 	} else if h.Attempts > 0 {
 		h.Attempts--
 	}
@@ -213,8 +216,8 @@ func (m *Machine) failUncharged(g *state.Group, l *state.Lane, x *record.Packet,
 // packet into a dead letter and applies the group's order policy.
 func (m *Machine) failCharged(g *state.Group, r *state.Repo, l *state.Lane, x *record.Packet, failure Failure, seed uint64, rejected bool) (dead bool, err error) {
 	h := &l.Heads[l.LeasePriority]
-	if h.Seq != x.Info.Seq { // it failed in mid-batch: this was its first attempt
-		*h = record.HeadAttempts{Seq: x.Info.Seq, Attempts: 1}
+	if h.Seq != x.Info.Seq { // it failed in mid-batch: the grant counted no attempt for it
+		*h = record.HeadAttempts{Seq: x.Info.Seq, Attempts: 1 + l.Expired.Count(l.LeasePriority, x.Info.Seq)}
 	}
 	h.Failures = h.Failures.Add(failure)
 	reason := h.DeadReason(g.Cfg.MaxAttempts, rejected)

@@ -199,3 +199,8 @@ func (a *Admin) CheckNextSupport() error {
 	}
 	return checkSupport(v, meta.FeatureCostly, "a settlement with next packets")
 }
+
+// EnableRenewalLengths implements api.Levels.
+func (a *Admin) EnableRenewalLengths(ctx context.Context) error {
+	return a.requireLevel(ctx, meta.FeatureQueues, "a renewal with a length")
+}

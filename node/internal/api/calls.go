@@ -129,7 +129,7 @@ func (c *Calls) Settle(ctx context.Context, q *waystationv1.SettleRequest) (*way
 	return out, nil
 }
 
-// Renew extends leases to their full duration, counted from now.
+// Renew extends leases to their full duration, or gives them the stated lengths, counted from now.
 func (c *Calls) Renew(ctx context.Context, q *waystationv1.RenewRequest) (*waystationv1.RenewResponse, error) {
 	if len(q.GetLeases()) > MaxListLen {
 		return nil, refuse.Invalid("leases", "are too many: at most 10,000 in one request")
@@ -137,7 +137,11 @@ func (c *Calls) Renew(ctx context.Context, q *waystationv1.RenewRequest) (*wayst
 	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
 		return nil, err
 	}
-	outcomes, err := c.delivery.Renew(ctx, q.GetGroup(), LeaseRefsOf(q.GetLeases()))
+	list := renewalsOf(q.GetLeases())
+	if err := c.enableLengths(ctx, list); err != nil {
+		return nil, err
+	}
+	outcomes, err := c.delivery.Renew(ctx, q.GetGroup(), list)
 	if err != nil {
 		return nil, err
 	}

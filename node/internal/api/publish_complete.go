@@ -18,6 +18,8 @@ type Levels interface {
 	EnableUnordered(ctx context.Context) error
 	// CheckNextSupport fails while a node runs a version that would ignore the follow-up packets in a settlement. It does not block.
 	CheckNextSupport() error
+	// EnableRenewalLengths returns once the cluster's feature level supports renewals with a length.
+	EnableRenewalLengths(ctx context.Context) error
 }
 
 // completeFrame sets the derived fields of each packet: the id, and the repository name of an unordered packet. It must

@@ -1,11 +1,14 @@
 package api
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/actors/delivery"
+	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -44,13 +47,56 @@ func outcomeCode(o waystationv1.Outcome) delivery.Outcome {
 	return delivery.Outcome(o)
 }
 
-// LeaseRefsOf converts a list of leases.
+// LeaseRefsOf converts a list of returned leases.
 func LeaseRefsOf(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
 	out := make([]delivery.LeaseRef, len(list))
 	for i, l := range list {
 		out[i] = delivery.LeaseRef{Repo: l.GetRepoId(), Token: repository.Token(l.GetLeaseToken())}
 	}
 	return out
+}
+
+// RenewalOf converts a renewal from protobuf.
+func RenewalOf(l *waystationv1.LeaseRef) delivery.LeaseRef {
+	x := delivery.LeaseRef{Repo: l.GetRepoId(), Token: repository.Token(l.GetLeaseToken()), Seq: repository.Seq(l.GetSequence())}
+	if l != nil {
+		x.LeaseMs = l.LeaseMs
+	}
+	return x
+}
+
+func renewalsOf(list []*waystationv1.LeaseRef) []delivery.LeaseRef {
+	out := make([]delivery.LeaseRef, len(list))
+	for i, l := range list {
+		out[i] = RenewalOf(l)
+	}
+	return out
+}
+
+func hasLength(x delivery.LeaseRef) bool { return x.LeaseMs != nil }
+
+// enableLengths raises the feature level if a renewal has a length. A leader with an older version would ignore the length.
+func (c *Calls) enableLengths(ctx context.Context, list []delivery.LeaseRef) error {
+	if levels, ok := c.cluster.(Levels); ok && !c.forPeers && slices.ContainsFunc(list, hasLength) {
+		if err := levels.EnableRenewalLengths(ctx); err != nil {
+			return refuse.OrUnavailable(err)
+		}
+	}
+	return nil
+}
+
+// admitRenewals refuses the renewals with a length if the cluster cannot support them, and returns the others.
+func (w *workStream) admitRenewals(list []delivery.LeaseRef) []delivery.LeaseRef {
+	err := w.calls.enableLengths(w.stream.Context(), list)
+	if err == nil {
+		return list
+	}
+	for _, x := range list {
+		if hasLength(x) {
+			w.onRenewed([]delivery.RenewReply{{Repo: x.Repo, Token: x.Token, Refusal: ErrorOf(err)}})
+		}
+	}
+	return slices.DeleteFunc(list, hasLength)
 }
 
 func fillSettlement(r *waystationv1.SettlementResult, o *delivery.SettleReply) {

@@ -170,11 +170,16 @@ func (g *stallGuard) Settle(list []delivery.Settlement, done func([]delivery.Set
 
 func isStale(r *refuse.Refusal) bool { return r != nil && r.Code == refuse.CodeStaleLease }
 
-// Renew implements Session.
+// Renew implements Session. The guard stops renewing a lease whose end the worker has chosen.
 func (g *stallGuard) Renew(list []delivery.LeaseRef, done func([]delivery.RenewReply)) {
 	asked := time.Now()
 	g.Session.Renew(list, func(replies []delivery.RenewReply) {
 		g.noteRenewals(replies, asked, true)
+		for _, x := range replies {
+			if x.Refusal == nil && hasLength(list[x.Index]) {
+				g.forget(list[x.Index])
+			}
+		}
 		done(replies)
 	})
 }

@@ -58,6 +58,7 @@ func TestNodeRenewsOnlyLeasesThatAWorkerHolds(t *testing.T) {
 		`{"settlements":[` + strings.Replace(first, "DONE", "RETRY", 1) + `]}`: false,
 		`{"returns":[{"repo_id":"r","lease_token":11}]}`:                       false,
 		`{"renewals":[{"repo_id":"r","lease_token":11}]}`:                      true,
+		`{"renewals":[{"repo_id":"r","lease_token":11,"lease_ms":6000}]}`:      false,
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			w := stallingWorker(t)

@@ -343,7 +343,7 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 	if len(admitted) > 0 {
 		w.session.Settle(admitted, w.onSettled)
 	}
-	if list := LeaseRefsOf(req.GetRenewals()); len(list) > 0 {
+	if list := w.admitRenewals(renewalsOf(req.GetRenewals())); len(list) > 0 {
 		w.session.Renew(list, w.onRenewed)
 	}
 	if credit := req.GetCredit(); req.GetOpen() == nil && (credit > 0 || isHeartbeat(req)) {

@@ -127,6 +127,12 @@ func (r *jsonReader) renew(req *waystationv1.RenewRequest) {
 					l.RepoId = r.text()
 				case "lease_token":
 					l.LeaseToken = r.uint64()
+				case "lease_ms":
+					if !r.null() {
+						l.LeaseMs = new(r.uint32())
+					}
+				case "sequence":
+					l.Sequence = r.uint64()
 				default:
 					r.failUnknownField()
 				}

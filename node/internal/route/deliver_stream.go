@@ -12,7 +12,6 @@ import (
 
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
-	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
@@ -219,7 +218,7 @@ func (d *deliverStream) handleRequest(req *peerv1.DeliverRequest) {
 	if list := req.GetRenewals(); len(list) > 0 {
 		batch := make([]delivery.LeaseRef, len(list))
 		for i, x := range list {
-			batch[i] = delivery.LeaseRef{Repo: x.GetLease().GetRepoId(), Token: repository.Token(x.GetLease().GetLeaseToken())}
+			batch[i] = api.RenewalOf(x.GetLease())
 		}
 		d.session.Renew(batch, func(out []delivery.RenewReply) {
 			d.Lock()

@@ -33,6 +33,7 @@ type leaseRecord struct {
 	finishedWeight int           // its part of leaseLedger.finishedWeight; 0 if it is not in that list
 	duration       time.Duration // a minute, until a delivery states the real duration
 	expiredBy      time.Time     // the lease has certainly expired by then, unless it is renewed
+	statedEnd      time.Time     // the end that the last renewal with a length has set, on the leader's clock
 }
 
 // packetRecord is a packet that the worker holds or has held.
@@ -98,9 +99,14 @@ func (rec *leaseRecord) find(seq repository.Seq) (at int, known bool) {
 	return slices.BinarySearchFunc(rec.packets, seq, func(p packetRecord, seq repository.Seq) int { return cmp.Compare(p.seq, seq) })
 }
 
-// extend sets expiredBy as if the lease began at now. The margin is wide, because ending a live
+// extend sets expiredBy as if the lease began at now, or at its stated end. The margin is wide, because ending a live
 // lease here would free its credit and give the worker more packets than it asked for.
-func (rec *leaseRecord) extend(now time.Time) { rec.expiredBy = now.Add(2*rec.duration + time.Second) }
+func (rec *leaseRecord) extend(now time.Time) {
+	if rec.statedEnd.After(now) {
+		now = rec.statedEnd
+	}
+	rec.expiredBy = now.Add(2*rec.duration + time.Second)
+}
 
 // setHeld records whether the worker holds a packet.
 func (l *leaseLedger) setHeld(rec *leaseRecord, p *packetRecord, held bool) {
@@ -251,6 +257,14 @@ func (l *leaseLedger) forget(rec *leaseRecord) {
 // extendLease moves a lease's expiry after a renewal.
 func (l *leaseLedger) extendLease(k leaseKey) {
 	if rec := l.lookup(k); rec != nil {
+		rec.extend(time.Now())
+	}
+}
+
+// setLeaseEnd moves a lease's expiry after a renewal with a length.
+func (l *leaseLedger) setLeaseEnd(k leaseKey, end time.Time) {
+	if rec := l.lookup(k); rec != nil {
+		rec.statedEnd = end
 		rec.extend(time.Now())
 	}
 }

@@ -202,7 +202,7 @@ func TestListsAreSplitByLeader(t *testing.T) {
 		for i, p := range []int{2, 1, 0, 1} {
 			s := filledSettlement()
 			s.Repo, s.Outcome, s.Token = c.repos[p], delivery.OutcomeRetry, repository.Token(10+i)
-			list, leases = append(list, s), append(leases, delivery.LeaseRef{Repo: s.Repo, Token: s.Token})
+			list, leases = append(list, s), append(leases, delivery.LeaseRef{Repo: s.Repo, Token: s.Token, LeaseMs: new(uint32(i / 2)), Seq: 7})
 		}
 		away, missing := refusalWith(refuse.CodeUnavailable), &refuse.Refusal{Code: refuse.CodeNotFound}
 		c.a.replies.add(away, away)

@@ -51,7 +51,7 @@ func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.Ren
 	s.local.Renew(local, func(out []delivery.RenewReply) {
 		s.mu.Lock()
 		for i := range out {
-			s.recordRenewal(leaseKey{out[i].Repo, out[i].Token}, out[i].Refusal)
+			s.recordRenewal(&local[out[i].Index], out[i].ExpiresMs, out[i].Refusal)
 		}
 		s.mu.Unlock()
 		for i := range out {
@@ -62,11 +62,17 @@ func (s *routedSession) Renew(list []delivery.LeaseRef, done func([]delivery.Ren
 }
 
 // recordRenewal records the answer to a renewal in the ledger. The caller holds s.mu.
-func (s *routedSession) recordRenewal(k leaseKey, refusal *refuse.Refusal) {
-	switch {
-	case refusal == nil:
+func (s *routedSession) recordRenewal(x *delivery.LeaseRef, expiresMs int64, refusal *refuse.Refusal) {
+	switch k := (leaseKey{x.Repo, x.Token}); {
+	case refusal != nil:
+		if refusal.Code == refuse.CodeStaleLease {
+			s.ledger.endLease(k)
+		}
+	case x.LeaseMs == nil:
 		s.ledger.extendLease(k)
-	case refusal.Code == refuse.CodeStaleLease:
+	case *x.LeaseMs == 0 && x.Seq == 0:
 		s.ledger.endLease(k)
+	default:
+		s.ledger.setLeaseEnd(k, time.UnixMilli(expiresMs))
 	}
 }

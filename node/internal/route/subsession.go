@@ -89,15 +89,13 @@ func (x *subSession) queueSettlement(y *pendingSettlement) {
 // queueRenewal adds a renewal to the next request. The caller holds routedSession.mu.
 func (x *subSession) queueRenewal(number uint64, y *pendingRenewal) {
 	x.renewals[number] = y
-	x.request.Renewals = append(x.request.Renewals, &peerv1.DeliverRenewal{
-		Id: number, Lease: &waystationv1.LeaseRef{RepoId: y.lease.Repo, LeaseToken: uint64(y.lease.Token)},
-	})
+	x.request.Renewals = append(x.request.Renewals, &peerv1.DeliverRenewal{Id: number, Lease: leaseProto(&y.lease)})
 	x.wakeSender()
 }
 
 // queueReturn adds a returned lease to the next request. The caller holds routedSession.mu.
 func (x *subSession) queueReturn(l delivery.LeaseRef) {
-	x.request.Returns = append(x.request.Returns, &waystationv1.LeaseRef{RepoId: l.Repo, LeaseToken: uint64(l.Token)})
+	x.request.Returns = append(x.request.Returns, leaseProto(&l))
 	x.wakeSender()
 }
 
@@ -327,7 +325,7 @@ func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 		delete(x.renewals, o.GetId())
 		renewed = append(renewed, y)
 		if y != nil {
-			s.recordRenewal(leaseKey{y.lease.Repo, y.lease.Token}, api.ErrorFromProto(o.GetError()))
+			s.recordRenewal(&y.lease, o.GetExpiresMs(), api.ErrorFromProto(o.GetError()))
 		}
 	}
 	s.lendCredit()

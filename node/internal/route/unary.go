@@ -93,7 +93,7 @@ func (r *Router) renewAt(ctx context.Context, group string, p *leaderBatch[deliv
 	}
 	req := &waystationv1.RenewRequest{Group: group}
 	for i := range p.list {
-		req.Leases = append(req.Leases, &waystationv1.LeaseRef{RepoId: p.list[i].Repo, LeaseToken: uint64(p.list[i].Token)})
+		req.Leases = append(req.Leases, leaseProto(&p.list[i]))
 	}
 	var resp waystationv1.RenewResponse
 	if err := r.invoke(ctx, p.leader, waystationv1.Waystation_Renew_FullMethodName, req, &resp); err != nil {
@@ -104,4 +104,8 @@ func (r *Router) renewAt(ctx context.Context, group string, p *leaderBatch[deliv
 		out[i].Refusal, out[i].ExpiresMs = api.ErrorFromProto(l.GetError()), wire.UnixMs(l.GetLeaseExpiresAt())
 	}
 	return out, nil
+}
+
+func leaseProto(x *delivery.LeaseRef) *waystationv1.LeaseRef {
+	return &waystationv1.LeaseRef{RepoId: x.Repo, LeaseToken: uint64(x.Token), LeaseMs: x.LeaseMs, Sequence: uint64(x.Seq)}
 }

@@ -11,7 +11,7 @@ import (
 type HeadAttempts struct {
 	Seq         Seq
 	Attempts    uint32
-	NotBeforeMs int64 // end of the back-off; if not 0, the packet has failed and is delivered alone
+	NotBeforeMs int64 // end of the back-off; if not 0, the packet has failed, and is delivered alone unless attempts are unlimited
 	Failures    FailureHistory
 }
 

@@ -12,6 +12,9 @@ type LaneExtras struct {
 	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from LevelCombined on
 	Tenant        string             // the tenant that the last packet with the group's FairBy metadata named; requires LevelTenants
 	EndedWait     EndedWait          // requires LevelTenants
+
+	LeaseEndMs int64          // the log time at which the open lease ends; 0: a new leader restarts the lease. Requires LevelQueues
+	Expired    *ExpiredLeases // requires LevelQueues
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -22,6 +25,8 @@ type Wait struct {
 
 // These numbers tag the optional fields of a lane's extras. They are stored on disk, so they must not change.
 const longestWaitSection, tenantSection, endedWaitSection, chargedTenantSection, chargedWindowsSection = 0x40, 0x41, 0x42, 0x43, 0x44
+
+const leaseEndSection, expiredLeasesSection = 0x49, 0x4a
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -36,6 +41,12 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if w := x.EndedWait; w.Seq != 0 {
 		b = AppendUvarints(append(b, endedWaitSection, byte(w.Priority)), uint64(w.Seq), uint64(w.AtMs))
+	}
+	if x.LeaseEndMs != 0 {
+		b = AppendUvarints(append(b, leaseEndSection), uint64(x.LeaseEndMs))
+	}
+	if x.Expired != nil {
+		b = x.Expired.append(append(b, expiredLeasesSection))
 	}
 	c := x.Charge
 	if c == nil {
@@ -68,6 +79,12 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 		if x.EndedWait = (EndedWait{Priority(d.Byte()), Seq(d.Uvarint()), int64(d.Uvarint())}); x.EndedWait.Priority >= Priorities || x.EndedWait.Seq == 0 {
 			d.Fail()
 		}
+	}
+	if d.Tag(leaseEndSection) {
+		x.LeaseEndMs = int64(d.Uvarint())
+	}
+	if d.Tag(expiredLeasesSection) {
+		x.Expired = readExpiredLeases(d)
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {

@@ -190,7 +190,7 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 	if err != nil || l.Token == 0 {
 		return "", err
 	}
-	*res = GrantResult{Code: state.OK, Token: l.Token, Priority: l.LeasePriority, Attempt: 1}
+	*res = GrantResult{Code: state.OK, Token: l.Token, Priority: l.LeasePriority, EndMs: l.LeaseEndMs, Expired: l.Expired}
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
 	if err != nil {
 		return "", err
@@ -206,6 +206,8 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 	}
 	if h := &l.Heads[l.LeasePriority]; len(res.Packets) > 0 && res.Packets[0].Seq == h.Seq {
 		res.Attempt, res.Suspect = h.Attempts, h.Failures.AllSilent()
+	} else if len(res.Packets) > 0 {
+		res.Attempt = 1 + l.Expired.Count(l.LeasePriority, res.Packets[0].Seq)
 	}
 	return l.Session, nil
 }
@@ -226,10 +228,12 @@ type GrantResult struct {
 	Code            state.Code
 	Token           record.Token
 	Priority        record.Priority
-	Attempt         uint32 // of the first packet; the others are at attempt 1
+	Attempt         uint32 // of the first packet; the others are at attempt 1, plus their count in Expired
 	Packets         []state.GrantedPacket
 	ReadyMs         int64 // with NotReady: the log time at which the lane is ready
 	More            bool  // the granted priority may have more packets
 	OtherPriorities bool  // the lane has packets of other priorities
 	Suspect         bool  // all earlier attempts at the first packet ended by lease expiry
+	EndMs           int64 // the lease's stored end, as log time; 0: none
+	Expired         *record.ExpiredLeases
 }

@@ -1,0 +1,236 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+// withPulledLease runs f with one partition at LevelQueues. An anonymous worker has just pulled the three packets of "r" for a minute.
+func withPulledLease(t *testing.T, maxAttempts uint64, f func(t *testing.T, d *deliveryHarness, held []Delivery)) {
+	t.Helper()
+	withDelivery(t, func(s *harnessSettings) { s.relay.Partitions = 1 }, func(t *testing.T, d *deliveryHarness) {
+		d.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelQueues })
+		d.update(func(c *repository.GroupConfig) { c.MaxAttempts = maxAttempts })
+		d.send("r", 3)
+		held := d.pull(PullConfig{LeaseMs: 60_000})
+		testkit.Equal(t, "pulled", seqs(held), "[1 2 3]")
+		f(t, d, held)
+	})
+}
+
+func leaseFor(x *Delivery, length time.Duration) LeaseRef {
+	return LeaseRef{Repo: x.Repo, Token: x.Token, LeaseMs: new(uint32(length.Milliseconds()))}
+}
+
+func packetFor(x *Delivery, length time.Duration) LeaseRef {
+	ref := leaseFor(x, length)
+	ref.Seq = x.Seq
+	return ref
+}
+
+// mustRenew returns the time that the last reply promises.
+func (d *deliveryHarness) mustRenew(list ...LeaseRef) (left time.Duration) {
+	d.t.Helper()
+	for _, x := range testkit.Must(d.service.Renew(d.t.Context(), "g", list)) {
+		testkit.Equal(d.t, "refusal of a renewal", x.Refusal, nil)
+		left = time.Until(time.UnixMilli(x.ExpiresMs))
+	}
+	return left
+}
+
+func (d *deliveryHarness) mustFinish(x *Delivery) {
+	d.t.Helper()
+	testkit.Equal(d.t, "refusal of a settlement", testkit.Must(d.service.Settle(d.t.Context(), "g", []Settlement{done(x)}))[0].Refusal, nil)
+}
+
+// wantEndIn checks when the lease of "r" ends.
+func (d *deliveryHarness) wantEndIn(left time.Duration) {
+	d.t.Helper()
+	if left > 0 {
+		actorstest.Pass(left - time.Millisecond)
+		testkit.Equal(d.t, "leased just before its end", d.describe("r").Lane.Token != 0, true)
+	}
+	actorstest.Pass(min(left, time.Millisecond))
+	testkit.Equal(d.t, "token at its end", d.describe("r").Lane.Token, 0)
+}
+
+func (d *deliveryHarness) reelect() {
+	d.proposer.Lead(d.taps[0].Group())
+	actorstest.Pass(0)
+}
+
+func TestRenewalWithALengthSetsTheEnd(t *testing.T) {
+	for _, length := range []time.Duration{time.Millisecond, 10 * time.Second, time.Hour} {
+		withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+			testkit.Equal(t, "promised", d.mustRenew(leaseFor(&held[0], length)), length)
+			d.mustFinish(&held[0])
+			d.wantEndIn(length)
+			testkit.Equal(t, "attempt", d.pull(PullConfig{WaitMs: 5000})[0].Attempt, 2)
+		})
+	}
+}
+
+func TestPlainRenewalNeverShortensAStoredEnd(t *testing.T) {
+	withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+		d.mustRenew(leaseFor(&held[0], 2*time.Minute))
+		actorstest.Pass(time.Second)
+		testkit.Equal(t, "promised", d.mustRenew(refOf(&held[0])), 119*time.Second)
+		actorstest.Pass(100 * time.Second)
+		testkit.Equal(t, "promised later", d.mustRenew(refOf(&held[0])), time.Minute)
+		actorstest.Pass(10 * time.Second)
+		d.reelect()
+		d.wantEndIn(50*time.Second + takeoverMargin)
+	})
+}
+
+func TestNewLeaderKeepsAStoredEnd(t *testing.T) {
+	for name, change := range map[string]func(*deliveryHarness){"election": (*deliveryHarness).reelect, "split": (*deliveryHarness).split} {
+		for length, want := range map[time.Duration]time.Duration{
+			10 * time.Minute: 10*time.Minute - 10*time.Second + takeoverMargin, 30 * time.Second: 20*time.Second + takeoverMargin, 11 * time.Second: takeoverGrace,
+		} {
+			t.Run(fmt.Sprint(name, " ", length), func(t *testing.T) {
+				withPulledLease(t, 5, func(_ *testing.T, d *deliveryHarness, held []Delivery) {
+					d.mustRenew(leaseFor(&held[0], length))
+					actorstest.Pass(10 * time.Second)
+					change(d)
+					d.wantEndIn(want)
+				})
+			})
+		}
+	}
+}
+
+func TestOnlyUnlimitedAttemptsStoreTheEndAtTheGrant(t *testing.T) {
+	for maxAttempts, want := range map[uint64][2]time.Duration{0: {20 * time.Second, 20*time.Second + takeoverMargin}, 5: {time.Minute, time.Minute}} {
+		withPulledLease(t, maxAttempts, func(_ *testing.T, d *deliveryHarness, held []Delivery) {
+			actorstest.Pass(40 * time.Second)
+			d.mustFinish(&held[0])
+			d.wantEndIn(want[0])
+		})
+		withPulledLease(t, maxAttempts, func(_ *testing.T, d *deliveryHarness, _ []Delivery) {
+			actorstest.Pass(40 * time.Second)
+			d.reelect()
+			d.wantEndIn(want[1])
+		})
+	}
+}
+
+func TestLeaseEndsWithItsLastUnsettledPacket(t *testing.T) {
+	for name, c := range map[string]struct {
+		then func(d *deliveryHarness, held []Delivery)
+		left time.Duration
+	}{
+		"nothing is settled":      {func(*deliveryHarness, []Delivery) {}, 10 * time.Minute},
+		"the longest is settled":  {func(d *deliveryHarness, held []Delivery) { d.mustFinish(&held[0]) }, time.Minute},
+		"the whole lease changes": {func(d *deliveryHarness, held []Delivery) { d.mustRenew(leaseFor(&held[0], time.Second)) }, time.Second},
+		"the others have passed": {func(d *deliveryHarness, held []Delivery) {
+			actorstest.Pass(2 * time.Minute)
+			d.mustFinish(&held[0])
+		}, 0},
+		"the shorter end is logged": {func(d *deliveryHarness, held []Delivery) {
+			d.mustFinish(&held[0])
+			actorstest.Pass(time.Second)
+			d.reelect()
+		}, 59*time.Second + takeoverMargin},
+		"a new leader knows only the end": {func(d *deliveryHarness, held []Delivery) {
+			d.reelect()
+			d.mustFinish(&held[0])
+		}, 10*time.Minute + takeoverMargin},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPulledLease(t, 5, func(_ *testing.T, d *deliveryHarness, held []Delivery) {
+				d.mustRenew(packetFor(&held[0], 10*time.Minute), packetFor(&held[1], 0))
+				c.then(d, held)
+				d.wantEndIn(c.left)
+			})
+		})
+	}
+}
+
+func TestNextPullFindsPacketsThatWereRenewedWithZero(t *testing.T) {
+	for maxAttempts, want := range map[uint64][]uint32{0: {2, 2, 2}, 5: {2}} {
+		withPulledLease(t, maxAttempts, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+			start := time.Now()
+			d.mustRenew(packetFor(&held[2], 0), packetFor(&held[0], 0))
+			testkit.Equal(t, "pulled while packet 2 is held", len(d.pull(PullConfig{})), 0)
+			d.mustRenew(packetFor(&held[1], 0))
+			var attempts []uint32
+			for _, x := range d.pull(PullConfig{}) {
+				attempts = append(attempts, x.Attempt)
+			}
+			testkit.Equal(t, "attempts, and time taken", []any{attempts, time.Since(start)}, []any{want, time.Duration(0)})
+		})
+	}
+}
+
+func TestRenewalWithZeroFreesTheWorkersCredit(t *testing.T) {
+	withPulledLease(t, 5, func(_ *testing.T, d *deliveryHarness, _ []Delivery) {
+		d.send("other", 1)
+		w := d.open(SessionConfig{Credit: 1})
+		w.renew(leaseFor(&w.take(1)[0], 0))
+		testkit.Equal(d.t, "delivered again", seqs(w.atOnce()), "[1]")
+	})
+}
+
+func TestRenewalsOfOneCallShareAnEntry(t *testing.T) {
+	withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, _ []Delivery) {
+		d.fill(100, 1)
+		var list []LeaseRef
+		for i, x := range d.pull(PullConfig{Max: 100}) {
+			list = append(list, packetFor(&x, time.Duration(i%2)*time.Hour))
+		}
+		actorstest.Pass(0)
+		before := d.entries()
+		d.mustRenew(list...)
+		testkit.Equal(t, "renewals, entries", []any{len(list), d.entries() - before}, []any{100, uint64(1)})
+	})
+}
+
+func TestRenewalsWithALengthThatAreRefused(t *testing.T) {
+	refusalOf := func(d *deliveryHarness, x LeaseRef) string {
+		r := testkit.Must(d.service.Renew(d.t.Context(), "g", []LeaseRef{x}))[0].Refusal
+		return r.Code + " " + r.Field
+	}
+	withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+		d.mustFinish(&held[0])
+		token := held[0].Token
+		for _, c := range []struct {
+			ref  LeaseRef
+			want string
+		}{
+			{packetFor(&held[0], 0), "INVALID_ARGUMENT sequence"},
+			{packetFor(&Delivery{Repo: "r", Token: token, Seq: 4}, 0), "INVALID_ARGUMENT sequence"},
+			{LeaseRef{Repo: "r", Token: token, Seq: 2}, "INVALID_ARGUMENT lease_ms"},
+			{leaseFor(&held[1], 12*time.Hour+time.Millisecond), "INVALID_ARGUMENT lease_ms"},
+			{leaseFor(&Delivery{Repo: "r", Token: token + 1}, 0), "STALE_LEASE lease_token"},
+		} {
+			testkit.Equal(t, "refusal", refusalOf(d, c.ref), c.want)
+		}
+		d.wantEndIn(time.Minute)
+	})
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		d.send("r", 1)
+		testkit.Equal(t, "below the level", refusalOf(d, leaseFor(&d.pull(PullConfig{})[0], 0)), "UNAVAILABLE lease_ms")
+	})
+}
+
+func TestRenewalWithALengthWaitsForItsEntry(t *testing.T) {
+	withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, held []Delivery) {
+		w, release := d.open(SessionConfig{Credit: 1}), d.taps[0].holdCommands()
+		first := w.renew(leaseFor(&held[0], 0))
+		if x, ok := first.answer(0); ok {
+			t.Fatalf("answered before its entry: %+v", x)
+		}
+		d.reelect()
+		x, _ := first.answer(0)
+		testkit.Equal(t, "answer after the term", x.Refusal, refuse.NotLeader)
+		release() // the command of the earlier term must not end the lease
+		d.wantEndIn(59 * time.Second)
+	})
+}

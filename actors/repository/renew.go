@@ -1,0 +1,79 @@
+package repository
+
+import (
+	"fmt"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+	"github.com/waystation/waystation/internal/decode"
+)
+
+// Most leases have no end in the state: their renewals are not logged, and a new leader restarts them. A lease gets a
+// stored end with its first renewal that states a length. In a group with unlimited attempts it has one from its grant
+// on. The leader logs every renewal of such a lease, so the stored end covers all promises. Apply never acts on that
+// time: the leader still proposes the expiry.
+
+// Renewal sets the stored end of a lease. It requires [LevelQueues].
+type Renewal struct {
+	Group GroupID
+	Repo  []byte
+	Token Token
+	// LeaseMs counts from the entry's log time. With 0 the lease expires in this entry, and its lane is ready without a back-off.
+	LeaseMs uint32
+	// Received and Unstarted apply if LeaseMs is 0. They are Failed and Unstarted of the expiry's Settle.
+	Received  Seq
+	Unstarted uint32
+}
+
+// AddRenewal adds a renewal. Its outcome is in Results.Renewals.
+func (e *EntryBuilder) AddRenewal(x *Renewal) {
+	e.beginCommand(cmdRenew)
+	e.b = record.AppendUvarints(e.b, uint64(x.Group), uint64(x.Token), uint64(x.LeaseMs), uint64(x.Received), uint64(x.Unstarted))
+	e.b = record.AppendBytes(e.b, x.Repo)
+	e.endCommand()
+}
+
+func (m *Machine) applyRenewal(body []byte) error {
+	d := decode.New(body)
+	x := Renewal{
+		Group: GroupID(d.Uvarint()), Token: Token(d.Uvarint()), LeaseMs: uint32(d.Uvarint()),
+		Received: Seq(d.Uvarint()), Unstarted: uint32(d.Uvarint()), Repo: d.Bytes(),
+	}
+	if d.Err() != nil {
+		return fmt.Errorf("decode renewal: %w", d.Err())
+	}
+	out, err := m.renewLease(&x)
+	m.eff.Results.Renewals = append(m.eff.Results.Renewals, out)
+	return err
+}
+
+func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
+	g := m.state.Group(x.Group)
+	if g == nil {
+		return SettleOutcome{Code: UnknownGroup}, nil
+	}
+	if !m.state.LevelQueues() {
+		return SettleOutcome{Code: Void}, nil
+	}
+	r, l, err := m.loadLeasedLane(g, x.Repo, x.Token)
+	if l == nil {
+		return SettleOutcome{Code: Stale, Ended: true}, err
+	}
+	if x.LeaseMs > 0 {
+		l.LeaseEndMs, l.Dirty = m.state.LogTimeMs+int64(x.LeaseMs), true
+		m.touchLane(g, r, l)
+		return SettleOutcome{Code: OK}, nil
+	}
+	h := &l.Heads[l.LeasePriority]
+	out, err := m.settleLane(&Settle{Group: x.Group, Repo: x.Repo, Token: x.Token, Kind: SettleExpire, Failed: x.Received, Unstarted: x.Unstarted})
+	if out.Ended {
+		h.NotBeforeMs = min(h.NotBeforeMs, m.state.LogTimeMs)
+	}
+	return out, err
+}
+
+// retriesForEver reports whether the group's attempts are unlimited. Such a group need not find out which packet of a
+// lease is at fault. So it delivers a failed packet together with the following ones, and an expiry counts for them all.
+func (m *Machine) retriesForEver(g *state.Group) bool {
+	return g.Cfg.MaxAttempts == 0 && m.state.LevelQueues()
+}
