@@ -49,15 +49,24 @@ func (d *deliveryHarness) mustFinish(x *Delivery) {
 	testkit.Equal(d.t, "refusal of a settlement", testkit.Must(d.service.Settle(d.t.Context(), "g", []Settlement{done(x)}))[0].Refusal, nil)
 }
 
+func (d *deliveryHarness) isLeased(repo string) (leased bool) {
+	testkit.NoError(d.t, d.partition(repo).View(func(m *repository.View) error {
+		info, err := m.Lane(1, []byte(repo))
+		leased = info.Token != 0
+		return err
+	}))
+	return leased
+}
+
 // wantEndIn checks when the lease of "r" ends.
 func (d *deliveryHarness) wantEndIn(left time.Duration) {
 	d.t.Helper()
 	if left > 0 {
 		actorstest.Pass(left - time.Millisecond)
-		testkit.Equal(d.t, "leased just before its end", d.describe("r").Lane.Token != 0, true)
+		testkit.Equal(d.t, "leased just before its end", d.isLeased("r"), true)
 	}
 	actorstest.Pass(min(left, time.Millisecond))
-	testkit.Equal(d.t, "token at its end", d.describe("r").Lane.Token, 0)
+	testkit.Equal(d.t, "leased at its end", d.isLeased("r"), false)
 }
 
 func (d *deliveryHarness) reelect() {
