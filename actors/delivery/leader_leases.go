@@ -241,8 +241,8 @@ func (pl *partitionLeader) retryExpiry(l *openLease) {
 	pl.mu.Lock()
 	l.expiring = false
 	again := pl.serving && pl.leases[l.key()] == l
-	if again {
-		pl.deadlines.Set(&l.deadline, pl.service.mono()+refuse.RetrySoon)
+	if again { // if a new term has begun meanwhile, the lease may have a later end
+		pl.deadlines.Set(&l.deadline, max(pl.service.mono()+refuse.RetrySoon, time.Duration(l.expiresAt.Load())))
 	}
 	pl.mu.Unlock()
 	if again {

@@ -39,7 +39,7 @@ func (d *deliveryHarness) mustRenew(list ...LeaseRef) (left time.Duration) {
 	d.t.Helper()
 	for _, x := range testkit.Must(d.service.Renew(d.t.Context(), "g", list)) {
 		testkit.Equal(d.t, "refusal of a renewal", x.Refusal, nil)
-		left = time.Until(time.UnixMilli(x.ExpiresMs))
+		left = time.Duration(x.ExpiresMs-time.Now().UnixMilli()) * time.Millisecond
 	}
 	return left
 }
@@ -232,6 +232,7 @@ func TestRenewalsWithALengthThatAreRefused(t *testing.T) {
 func TestRenewalWithALengthWaitsForItsEntry(t *testing.T) {
 	withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 		w, release := d.open(SessionConfig{Credit: 1}), d.taps[0].holdCommands()
+		w.Drain()
 		first := w.renew(leaseFor(&held[0], 0))
 		if x, ok := first.answer(0); ok {
 			t.Fatalf("answered before its entry: %+v", x)

@@ -73,8 +73,9 @@ func (t *EndTimes) find(seq repository.Seq) (at int, ok bool) {
 // Open visits the packets that keep the lease open. They include packets whose settlement is not durable yet, because the
 // end of the lease would refuse that settlement. They exclude packets that return to the lane.
 func (b *Batch[T]) Open(visit func(repository.Seq) bool) {
-	for i := b.durableEnd; i < b.stopIndex; i++ {
-		if !visit(b.items[i].Seq) {
+	list := b.Unsettled()
+	for i := range list {
+		if returns := b.stopIndex < len(b.items) && list[i].Seq >= b.items[b.stopIndex].Seq; returns || !visit(list[i].Seq) {
 			return
 		}
 	}
