@@ -17,7 +17,7 @@ func TestMessageMovesToTheDeadLetterQueue(t *testing.T) {
 		c.send(url, "a1", "a2")
 		first := c.receive(url, "a1", "MaxNumberOfMessages", 1, "VisibilityTimeout", 0)[0]
 		c.receive(url, "a1", "MaxNumberOfMessages", 1, "VisibilityTimeout", 0)
-		c.receive(url, "a2", "VisibilityTimeout", 0)
+		c.receive(url, "a2", "VisibilityTimeout", 0) // one lease has both messages, and only the first moves
 		c.want(c.receive(dead, "a1")[0], "MessageId", first.at("MessageId"), "Attributes/SentTimestamp", first.at("Attributes/SentTimestamp"),
 			"Attributes/ApproximateReceiveCount", "3", "Attributes/DeadLetterQueueSourceArn", arn("jobs.fifo"), "Attributes/MessageGroupId", "a")
 
