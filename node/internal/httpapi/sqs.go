@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -28,8 +31,7 @@ type sqsService interface {
 func (h *Handler) sqsConfig() sqs.Config {
 	local := api.NewLocal(h.calls)
 	return sqs.Config{
-		API: waystationv1.NewWaystationClient(local), Node: waystationv1.NewWaystationClient(local.AsNode()),
-		Logger: h.cfg.Logger, Draining: h.cfg.Health.Draining(),
+		API: waystationv1.NewWaystationClient(sqsCalls{local, h}), Node: waystationv1.NewWaystationClient(sqsCalls{local.AsNode(), h}), Logger: h.cfg.Logger,
 	}
 }
 
@@ -119,6 +121,22 @@ func (h *Handler) isDraining() bool {
 	default:
 		return false
 	}
+}
+
+// sqsCalls is a connection through which package sqs calls the API.
+type sqsCalls struct {
+	local *api.Local
+	h     *Handler
+}
+
+// Invoke implements grpc.ClientConnInterface. A draining node's refusal becomes an error of SQS, because package sqs would retry a
+// gRPC status, and such retries would delay the node's shutdown. The SDK retries instead.
+func (c sqsCalls) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
+	err := c.local.Invoke(ctx, method, request, response, options...)
+	if status.Code(err) == codes.Unavailable && c.h.isDraining() {
+		return awswire.Errorf(awswire.ServiceUnavailable, "%s", api.ErrDraining.Message)
+	}
+	return err
 }
 
 // NewStream implements grpc.ClientConnInterface. Package sqs opens streams only to publish.

@@ -66,7 +66,6 @@ func (x *sqsRequest) perform() (answer any, err error) {
 		// The access key id is withheld, because it must never be stored: together with a backup, it reveals the key.
 		x.call.AccessKeyID, x.call.Sender, x.call.Namespace, namespaces = "", k.Name, k.Namespace.Name, []string{k.Namespace.Name}
 	}
-	x.call.TraceHeader = r.Header.Get("X-Amzn-Trace-Id")
 	return h.sqs().Do(api.WithExistingGroups(localContext(r, x.authorization, namespaces)), &x.call)
 }
 

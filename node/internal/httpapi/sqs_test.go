@@ -183,7 +183,7 @@ func TestSQSBodyHoldsMemoryOnlyIfItIsLarge(t *testing.T) {
 type oneQueue struct{ *scriptBackend }
 
 func (oneQueue) ResolveGroup(context.Context, *waystationv1.ResolveGroupRequest) (*waystationv1.ResolveGroupResponse, error) {
-	return &waystationv1.ResolveGroupResponse{Group: &waystationv1.Group{Name: "q", Settings: &waystationv1.GroupSettings{Repos: []string{"sqs/q/1/*"}}}}, nil
+	return &waystationv1.ResolveGroupResponse{Group: &waystationv1.Group{Name: "q", Settings: &waystationv1.GroupSettings{Repos: []string{"sqs/q/1/*"}, Labels: map[string]string{"sqs.CreatedTimestamp": "1"}}}}, nil
 }
 
 func TestDrainEndsALongPollOfSQS(t *testing.T) {
