@@ -24,8 +24,10 @@ func (p Protocol) BeginAnswer(h http.Header) (requestID string) {
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // a UUID of version 4
 	requestID = fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 	h.Set("X-Amzn-Requestid", requestID)
-	if h.Set("Content-Type", "application/x-amz-json-1.0"); p == Query {
+	if p == Query {
 		h.Set("Content-Type", "text/xml")
+	} else {
+		h.Set("Content-Type", "application/x-amz-json-1.0")
 	}
 	return requestID
 }
@@ -204,8 +206,8 @@ func newEscapes(control func(byte) string, special map[byte]string) *escapes {
 
 func appendText(dst []byte, s string, e *escapes) []byte {
 	dst = slices.Grow(dst, len(s))
-	copied := 0
-	for i, size := 0, 0; i < len(s); i += size {
+	var copied, size int
+	for i := 0; i < len(s); i += size {
 		var escape string
 		if c := rune(s[i]); c < utf8.RuneSelf {
 			escape, size = e[c], 1
