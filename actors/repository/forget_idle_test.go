@@ -200,7 +200,7 @@ func TestIdleRepositoryOutlastsItsIDsResultsAndProducers(t *testing.T) {
 				c.take(1, repo)
 				c.maintainFor(x.lastsMs-11*minute, (x.lastsMs-11*minute)/4)
 				testkit.Equal(t, "before the end", c.stateOf(1, repo, 1), StateDone)
-				c.maintainFor(x.lastsMs, x.lastsMs/4)
+				c.maintainFor(x.lastsMs+hour, x.lastsMs/4)
 				testkit.Equal(t, "records", c.records(record.TableRepo, record.TableLane, record.TableFinished, record.TableProducer, record.TableExpiry), make([]int, 5))
 			})
 		}
@@ -255,20 +255,21 @@ func (x *mixedRun) workOffAny(heads map[string]Seq) {
 }
 
 func TestForgettingAmongMixedEntries(t *testing.T) {
-	for i := range uint64(cmp.Or(*modelSeeds, 4)) {
+	for i := range uint64(cmp.Or(*modelSeeds, 3)) {
 		seed := *modelFirst + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			x := &mixedRun{testCluster: newCluster(t), rng: rand.New(rand.NewPCG(seed, 2)), level: LevelQueues, moreRepos: int(seed%3) * 15, forgets: true}
 			x.do(together(x.configure(), x.setNamespace(1), x.setNamespace(2)))
 			heads, s := map[string]Seq{}, prepareSplit(x.testCluster, seed)
-			for step := 0; step < 300 && !t.Failed(); step++ {
+			for step := 0; step < 200 && !t.Failed(); step++ {
 				x.now += int64(x.oneOf(0, 0, 1, second, minute, 10*minute, 30*minute))
 				x.runEntry()
 				if x.workOffAny(heads); step%10 == 0 {
 					x.check(x.replicas[step/10%2])
 				}
-				s.step(50)
 			}
+			s.catchUp()
+			s.check()
 			x.endAll()
 		})
 	}

@@ -20,7 +20,7 @@ func namespaceRecords() []goldenRecord {
 	}
 	dropped, standard := ns, ns
 	dropped.Removal = record.NamespaceRemoval{Since: 77, AtMs: 2000, Step: record.RemoveByPrefix, Found: record.FoundProducers, After: []byte("k")}
-	standard.Cfg.ID = 0
+	standard.Cfg.ID, standard.Buckets = 0, nil
 	ageKey := state.CloneKey(m.state.Keys.NamespaceAge(300, record.AppendU32(record.AppendU64(record.AppendU64(nil, 1000), 77), 1)))
 	commands := entry(1, func(e *EntryBuilder) { e.AddSetNamespace(&cfg); e.AddDropNamespace(300); e.AddNamespaceUsage(300, 9) })
 	return []goldenRecord{

@@ -40,6 +40,7 @@ waystation group create models
 waystation work --group models -- cat &
 expect unordered-send '^questions'
 expect unordered-call '"state": *"done"'
+expect forget-send '^orders/1047'
 
 block apply-queues > queues.yaml
 expect apply-file releases nightly
