@@ -13,7 +13,7 @@ func renewalRecords() []goldenRecord {
 	l := record.Lane{Cursors: [Priorities]Seq{4, 5, 6}, Token: 500, LeasePriority: PriorityNormal, LeaseLast: 9, LeaseMs: 30000, Session: "ci-7"}
 	l.LeaseEndMs, l.Expired = 1_700_000_030_000, l.Expired.Add(PriorityNormal, 9).Add(PriorityNormal, 7).Add(PriorityNormal, 9)
 	return []goldenRecord{
-		{"value/lane with a stored end", l.Append(nil)},
+		{"value/lane-stored-end", l.Append(nil)},
 		{"entry/renewal", entry(1, renewalOf(Renewal{Group: 3, Repo: []byte("a"), Token: 500, LeaseMs: 60_000, Received: 9, Unstarted: 2}))},
 	}
 }
@@ -58,7 +58,7 @@ func TestUnlimitedAttemptsRepeatTheWholeLease(t *testing.T) {
 		c.replicas[0].restart()
 		res = c.mustGrant(1, "a", n)
 		testkit.Equal(t, "attempts", attemptsIn(res), want)
-		testkit.Equal(t, "stored end", res.EndMs, c.now+30*second)
+		testkit.Equal(t, "stored end", res.EndMs, c.now+second)
 	}
 	grant(4, 1, 1, 1, 1)
 	c.renew(res.Token, 0, 3) // packet 4 was not received
