@@ -18,7 +18,13 @@ func (p *Partition) filterSettle(s *repository.Settle) *repository.Settle {
 	}
 	filtered := *s
 	p.Read(func(m *repository.View) {
-		lost := func(seq repository.Seq) bool { return m.LostSinceErase(s.Group, s.Repo, s.Token, seq) }
+		lost := func(seq repository.Seq) bool {
+			if !s.Late {
+				return m.LostSinceErase(s.Group, s.Repo, s.Token, seq)
+			}
+			packet, err := m.WaitingPacket(s.Group, s.Repo, seq)
+			return err == nil && packet.Seq == 0 // a read error is left for Apply to report
+		}
 		filtered.Results = slices.DeleteFunc(slices.Clone(s.Results), func(x repository.SettleResult) bool { return lost(x.Seq) })
 		if lost(s.Failed) {
 			filtered.Error = nil

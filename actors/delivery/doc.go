@@ -11,6 +11,8 @@
 //	leader_leases.go  deadlines, expiry, and loading leases after an election
 //	leader_pages.go   reading the ready index into memory
 //	settle.go         settlements
+//	settle_ahead.go   settlements that overtake those of earlier packets
+//	settle_late.go    settlements whose lease has ended
 //	session_growth.go adding a busy lane's next packets to its lease
 //	payloads.go       reading the packets that are handed out
 //	backlog.go        letting new packets go before a backlog
@@ -41,8 +43,8 @@
 // The applied state alone decides who holds a lease. Three layers keep their own record in memory, because each
 // record survives a different failure and answers a different question:
 //
-//   - This package, on the partition's leader, knows the leases of one partition. It puts the settlements in
-//     packet order, and decides when to propose an expiry. Its record ends with the leader's term.
+//   - This package, on the partition's leader, knows the leases of one partition. It turns the settlements
+//     into commands, and decides when to propose an expiry. Its record ends with the leader's term.
 //   - Package node/internal/route, on the worker's entry node, knows the worker's deliveries from all leaders. It
 //     divides the worker's credit among the leaders. It also drops the packets that a new leader delivers again.
 //     So no worker gets a packet twice under one token on one stream. That also protects workers that do not use

@@ -88,8 +88,8 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	return true
 }
 
-// adoptLease attaches a stored lease to its worker's session. It reuses this node's record from an earlier term if the token and the last
-// packet are the same. Otherwise it creates a new record, and all unsettled packets are delivered again.
+// adoptLease attaches a stored lease to its worker's session. It reuses this node's record from an earlier term if the token and the
+// packets are the same. Otherwise it creates a new record, and all unsettled packets are delivered again.
 func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository.GroupID]repository.GroupConfig, former map[laneKey]*openLease, holds *leaseHolds) *openLease {
 	var res repository.GrantResult
 	err := pl.partition.View(func(m *repository.View) error {
@@ -108,7 +108,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	if err != nil {
 		return nil
 	}
-	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && l.endsAt(res.Packets[len(res.Packets)-1].Seq) {
+	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && l.canResume(res.Packets) {
 		l.restart(pl.service.mono())
 		l.resume(res.Packets[0].Seq, holds)
 		return l

@@ -25,6 +25,7 @@ type openLease struct {
 	hasOtherPriorities bool // the lane had packets of other priorities
 	suspect            bool // the first packet may have crashed its workers
 	startsFirst        bool // see Delivery.StartsFirst
+	anyOrder           bool // settlements may go ahead: see settle_ahead.go
 
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
@@ -44,11 +45,14 @@ type openLease struct {
 	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
 	settledAt   time.Duration // when packets were last settled
 	timing      leaseTiming
+
+	refusedSeq repository.Seq // the first packet whose settlement on a stream was refused, or 0
 }
 
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
+		anyOrder: res.AnyOrder,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()
 	l.batch.Reset(res.Packets)
@@ -60,11 +64,11 @@ func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res 
 
 func (l *openLease) key() laneKey { return laneKey{l.s.g.id, l.repo} }
 
-// endsAt reports whether the lease ends at the given sequence, as far as this leader knows.
-func (l *openLease) endsAt(last repository.Seq) bool {
+// canResume reports whether this record still describes the lease, whose unsettled packets are given.
+func (l *openLease) canResume(unsettled []repository.GrantedPacket) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.batch.Last() == last
+	return l.batch.CanResume(unsettled)
 }
 
 func (l *openLease) length() time.Duration { return time.Duration(l.leaseMs) * time.Millisecond }

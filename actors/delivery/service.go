@@ -49,7 +49,7 @@ type Partition interface {
 }
 
 // Service delivers the packets of the partitions that this node leads. It picks ready lanes,
-// proposes their grants, tracks the leases, and proposes their settlements in order. It is safe for
+// proposes their grants, tracks the leases, and proposes their settlements. It is safe for
 // concurrent use.
 //
 // Its state is only a cache: a new leader rebuilds it from the applied state.

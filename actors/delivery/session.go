@@ -28,8 +28,8 @@ import (
 //  4. Hand out. The partition loop posts the result to the session's inbox. The session's goroutine (the "pump")
 //     registers the lease, queues it and signals the connection. Connection.Take reads the payloads on the caller's
 //     goroutine, so a slow disk or worker delays neither the partition loop nor other sessions.
-//  5. Settle. Settlements arrive in any order, but a lane's cursor cannot skip a packet. So the lease's batch holds
-//     each settlement until all earlier packets are settled. The batch has one settle command in flight at a time.
+//  5. Settle. Settlements arrive in any order, and the lease's batch turns them into commands. A failure takes effect
+//     only after the earlier packets are settled (settle_ahead.go). The batch has one settle command in flight at a time.
 //     There is one exception: if the lane has more packets, the lease's last command does not wait. Credit is freed
 //     as soon as a settlement arrives, so the next grant and the settlement share a raft entry. The worker gets its
 //     reply only after Apply.

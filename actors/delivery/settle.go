@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/applied"
-	"github.com/waystation/waystation/actors/internal/nocopy"
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
@@ -24,7 +23,7 @@ type settleTicket struct {
 }
 
 // Settle settles deliveries of a group, whichever session holds them, and returns a reply for each.
-// A worker may settle from several threads, so a settlement waits for those of earlier packets in
+// A settlement that cannot go ahead (settle_ahead.go) waits for those of earlier packets in
 // its lease. After Config.SettleWait it is answered UNAVAILABLE, but still takes effect after them.
 // Settle also returns when ctx ends.
 func (d *Service) Settle(ctx context.Context, group string, list []Settlement) ([]SettleReply, error) {
@@ -98,6 +97,9 @@ func (g *consumerGroup) firstUnsettled(x *Settlement) uint64 {
 // settle processes settlements. The lease token alone authorises a settlement, so s may be nil. The
 // settle commands are queued together with the grants that the freed credit allows.
 func (g *consumerGroup) settle(s *session, list []Settlement, done func([]SettleReply)) {
+	if g.cfg.Load().LateDone {
+		done = g.retryingLate(list, done)
+	}
 	call := &settleCall{done: done}
 	cb := g.service.newBatch()
 	if s != nil {
@@ -107,6 +109,7 @@ func (g *consumerGroup) settle(s *session, list []Settlement, done func([]Settle
 		x := &list[i]
 		t := settleTicket{call, int32(i)}
 		if refusal := x.check(); refusal != nil {
+			g.noteRefused(s, x)
 			cb.addReply(t, x.Repo, x.Seq, refusal)
 			continue
 		}
@@ -166,8 +169,13 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	}
 	var extras *lease.Extras
 	if len(x.Next) > 0 || x.Cost != nil || x.HoldGroup {
-		resolved, more, refusal := l.resolveExtras(x)
+		l.mu.Lock()
+		packet, _ := l.batch.Packet(x.Seq)
+		repeated := l.batch.IsSettled(x.Seq)
+		l.mu.Unlock()
+		resolved, more, refusal := pl.resolveExtras(x, packet, repeated)
 		if refusal != nil {
+			g.noteRefused(s, x)
 			cb.addReply(t, x.Repo, x.Seq, refusal)
 			return
 		}
@@ -188,7 +196,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	if x.Outcome != OutcomeDone {
 		unseen = l.batch.QueuedCredit()
 	}
-	verdict, freed := l.batch.SettleWith(x.Seq, lease.SettleOutcome(x.Outcome), why, result, extras, t)
+	verdict, freed := l.batch.SettleWith(x.Seq, lease.SettleOutcome(x.Outcome), why, result, extras, l.mayGoAhead(s, x.Seq), t)
 	if unseen > 0 {
 		unseen -= l.batch.QueuedCredit()
 	}
@@ -211,7 +219,7 @@ func (g *consumerGroup) settleOne(cb *commandBatch, s *session, x *Settlement, t
 	case lease.Conflict:
 		cb.addReply(t, x.Repo, x.Seq, refusedConflict)
 	case lease.NotInLease:
-		cb.addReply(t, x.Repo, x.Seq, refusedNotInLease)
+		cb.addReply(t, x.Repo, x.Seq, l.refuseUnknown(x))
 	case lease.LeaseEnded:
 		cb.addReply(t, x.Repo, x.Seq, refusedAfterLeaseEnd)
 	}
@@ -243,51 +251,4 @@ func (pl *partitionLeader) supportsUncharged() (yes bool) {
 		return nil
 	})
 	return err == nil && yes
-}
-
-// settleLate handles a token that belongs to no open lease. Only Apply knows whether the settlement
-// repeats the one that ended the lease, which succeeds, or is stale.
-func (g *consumerGroup) settleLate(cb *commandBatch, s *session, pl *partitionLeader, x *Settlement, t settleTicket) {
-	live, buried := false, false
-	err := pl.partition.View(func(m *repository.View) error {
-		info, err := m.Lane(g.id, nocopy.Bytes(x.Repo))
-		live = info.Token == x.Token
-		switch {
-		case err != nil:
-		case len(x.Next) > 0:
-			buried, err = m.LeaseEndedDead(g.id, nocopy.Bytes(x.Repo), x.Token, x.Seq)
-		case x.Outcome == OutcomeRetry || x.Outcome == OutcomeDead:
-			_, buried, err = m.DeadLetter(g.id, nocopy.Bytes(x.Repo), x.Seq)
-		}
-		return err
-	})
-	switch {
-	case err != nil:
-		pl.service.log.Error("look up lease", "partition", pl.partition.ID(), "repository", x.Repo, "error", err)
-		cb.addReply(t, x.Repo, x.Seq, refuse.StateUnreadable)
-		return
-	case live: // granted but not registered yet; proposing now could settle packets out of order
-		cb.addReply(t, x.Repo, x.Seq, refuse.Loading)
-		return
-	}
-	if buried && len(x.Next) > 0 { // Apply checks whether x repeats a settlement that exceeded the depth limit
-		x = tooDeep(x)
-	}
-	op := g.service.newSettleOp()
-	op.s, op.leader, op.lateTicket, op.repo, op.seq, op.alreadyDead = s, pl, t, x.Repo, x.Seq, buried
-	op.cmd = repository.Settle{Group: g.id, Repo: nocopy.Bytes(x.Repo), Token: x.Token}
-	switch x.Outcome {
-	case OutcomeDone:
-		op.cmd.Through = x.Seq
-	case OutcomeRetry:
-		op.cmd.Kind, op.cmd.Failed = repository.SettleRetry, x.Seq
-	case OutcomeDead:
-		op.cmd.Kind, op.cmd.Failed = repository.SettleDead, x.Seq
-	case OutcomeRelease:
-		op.cmd.Kind = repository.SettleRelease
-	}
-	if s != nil {
-		s.refs.Add(1)
-	}
-	cb.settles = append(cb.settles, op)
 }

@@ -31,8 +31,9 @@ var (
 
 // resolveExtras handles a settlement that carries a cost, a hold or packets to publish. It returns the settlement that
 // takes effect, and the extra fields for the settle command. It may read the settled packet from the disk.
-func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *refuse.Refusal) {
-	pl, extras := l.leader, &lease.Extras{}
+// The packet's sequence is 0 if the settlement names no known packet.
+func (pl *partitionLeader) resolveExtras(x *Settlement, packet repository.GrantedPacket, repeated bool) (*Settlement, *lease.Extras, *refuse.Refusal) {
+	extras := &lease.Extras{}
 	var supported bool
 	var full *refuse.Refusal
 	err := pl.partition.View(func(m *repository.View) (err error) {
@@ -51,11 +52,7 @@ func (l *openLease) resolveExtras(x *Settlement) (*Settlement, *lease.Extras, *r
 		return x, nil, nil
 	}
 	extras.Cost, extras.HoldGroup = x.Cost, x.HoldGroup
-	l.mu.Lock()
-	packet, held := l.batch.Packet(x.Seq)
-	repeated := l.batch.IsSettled(x.Seq)
-	l.mu.Unlock()
-	if len(x.Next) == 0 || !held {
+	if len(x.Next) == 0 || packet.Seq == 0 {
 		return x, extras, nil
 	}
 	settled, refusal := pl.readSettled(packet.Ref)

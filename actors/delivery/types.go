@@ -134,7 +134,8 @@ type SettleReply struct {
 	Index int
 	Repo  string
 	Seq   repository.Seq
-	// Refusal is nil if the settlement took effect and is durable.
+	// Refusal is nil if the settlement took effect and is durable. A retry or release that overtakes earlier packets
+	// of its lease is answered sooner, and takes effect after them.
 	Refusal *refuse.Refusal
 	// Dead is set if the settlement made the packet a dead letter.
 	Dead bool

@@ -24,6 +24,7 @@ func TestDeliveryWalk(t *testing.T) {
 		"sticky":      func(c *repository.GroupConfig) { c.Strategy = repository.Sticky },
 		"rate limit":  func(c *repository.GroupConfig) { c.RateLimit = 20 },
 		"worker rate": func(c *repository.GroupConfig) { c.WorkerRate = 20 },
+		"late done":   func(c *repository.GroupConfig) { c.LateDone = true },
 		"variant": func(c *repository.GroupConfig) {
 			half(&c.Variant)
 			c.Variant.MatchName, c.Variant.MatchValue = "tag", "0"
@@ -34,6 +35,9 @@ func TestDeliveryWalk(t *testing.T) {
 				actorstest.Bubble(t, func(t *testing.T) {
 					x := &randomWalk{rng: rand.New(rand.NewPCG(seed, uint64(len(name)))), varied: name == "variant", askers: seed > 1}
 					x.deliveryHarness = newDeliveryHarness(t, func(s *harnessSettings) { s.delivery.WindowLanes = 2 + 6*int(seed%2) })
+					if name == "late done" {
+						x.configure(func(c *repository.Config) { c.FeatureLevel = repository.LevelQueues })
+					}
 					x.group("g", func(c *repository.GroupConfig) {
 						c.MaxBatch, c.LeaseMs, c.BackoffBaseMs, c.BackoffMaxMs = 3, 1500, 50, 200
 						settings(c)

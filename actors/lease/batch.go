@@ -16,15 +16,17 @@ type LeasedPacket struct {
 	// Extra is true if the packet was granted without credit.
 	Extra bool
 
-	done        bool // settled as done; Batch.durableEnd says whether that is durable
-	creditFreed bool
-	mayHaveRun  bool    // true if the packet was delivered and its worker has not reported it as unstarted
-	result      []byte  // an encoded repository.WorkerResult
-	extras      *Extras // the optional parts of the packet's settlement; usually nil
+	done         bool // settled as done; Batch.durableEnd and durableAhead say whether that is durable
+	mayGoAhead   bool // its settlement need not wait for those of earlier packets
+	durableAhead bool // durably done before earlier packets
+	creditFreed  bool
+	mayHaveRun   bool    // true if the packet was delivered and its worker has not reported it as unstarted
+	result       []byte  // an encoded repository.WorkerResult
+	extras       *Extras // the optional parts of the packet's settlement; usually nil
 }
 
-// Batch tracks the packets of one lease, in order. A worker settles them in any order. But Apply accepts only consecutive successes from the
-// first unsettled packet on, followed by at most one failure. So the Batch holds a settlement back until all earlier packets are settled.
+// Batch tracks the packets of one lease, in order. A worker settles them in any order. A step settles the consecutive successes from the
+// first unsettled packet on, and at most one failure. The Batch holds the other settlements back, unless they may go ahead (batch_ahead.go).
 //
 // This file handles the delivery and the end of a batch. batch_settle.go handles the worker's settlements,
 // batch_step.go builds the commands to propose, and batch_grow.go adds later packets.
@@ -42,6 +44,10 @@ type Batch[T any] struct {
 	stepInFlight       bool
 	stepEnd            int // items before this index are done once the step in flight is applied
 	stepReportsFailure bool
+	stepAhead          []repository.Seq // the packets that the step in flight settles ahead
+	stepHasFailed      bool
+	aheadEnd           int // no item from this index on may go ahead
+	hasDurableAhead    bool
 	ended              bool
 	suspended          bool // this node does not lead the partition, so nothing is delivered
 	inherited          bool // earlier packets of the lease may have been settled before Reset
@@ -149,7 +155,7 @@ func (b *Batch[T]) Done() (n int, since time.Duration) {
 }
 
 // Unsettled returns the packets that are not yet durably settled as done. They are read-only.
-func (b *Batch[T]) Unsettled() []LeasedPacket { return b.items[b.durableEnd:] }
+func (b *Batch[T]) Unsettled() []LeasedPacket { return b.withoutDurableAhead(b.items[b.durableEnd:]) }
 
 // DoneBytes returns the size of the durably done prefix.
 func (b *Batch[T]) DoneBytes() (n int) {
@@ -220,8 +226,10 @@ func (b *Batch[T]) Resume(first repository.Seq) (held int) {
 	b.durableEnd, _ = b.find(first)
 	b.delivered, b.stopIndex = max(b.delivered, b.durableEnd), len(b.items)
 	for i := b.durableEnd; i < len(b.items); i++ {
-		b.items[i].creditFreed, b.items[i].Extra = false, false
-		held++
+		if !b.items[i].durableAhead {
+			b.items[i].creditFreed, b.items[i].Extra = false, false
+			held++
+		}
 	}
 	return held
 }

@@ -67,11 +67,12 @@ type pendingTicket[T any] struct {
 // freed is the number of packets whose credit is released: this packet and, after a failure, the
 // later ones that return to the lane.
 func (b *Batch[T]) Settle(seq repository.Seq, o SettleOutcome, why FailureDetail, result []byte, ticket T) (v Verdict, freed int) {
-	return b.SettleWith(seq, o, why, result, nil, ticket)
+	return b.SettleWith(seq, o, why, result, nil, false, ticket)
 }
 
 // SettleWith records a worker's settlement of one packet, with its extras. A repeated settlement does not replace the first extras.
-func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDetail, result []byte, extras *Extras, ticket T) (v Verdict, freed int) {
+// If ahead is true, the settlement need not wait for those of earlier packets.
+func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDetail, result []byte, extras *Extras, ahead bool, ticket T) (v Verdict, freed int) {
 	at, ok := b.find(seq)
 	switch {
 	case !ok && b.inherited && at == 0 && o == Done:
@@ -85,6 +86,8 @@ func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDe
 			return Conflict, 0
 		case b.isDurable(at):
 			return Repeated, 0
+		case ahead:
+			b.allowAhead(at)
 		}
 		return b.addTicket(at, ticket), 0
 	}
@@ -96,6 +99,9 @@ func (b *Batch[T]) SettleWith(seq repository.Seq, o SettleOutcome, why FailureDe
 		b.items[at].done, b.items[at].result = true, result
 	} else {
 		freed += b.failAt(at, o, why)
+	}
+	if ahead {
+		b.allowAhead(at)
 	}
 	return b.addTicket(at, ticket), freed
 }
@@ -111,13 +117,15 @@ func (b *Batch[T]) recordedOutcome(at int) SettleOutcome {
 	switch {
 	case at == b.failIndex:
 		return b.failOutcome
-	case at < b.durableEnd, at < b.stopIndex && b.items[at].done:
+	case at < b.durableEnd, at < b.stopIndex && b.items[at].done, b.items[at].isDoneAhead():
 		return Done
 	}
 	return 0
 }
 
-func (b *Batch[T]) isDurable(at int) bool { return at < b.durableEnd || b.ended && at == b.failIndex }
+func (b *Batch[T]) isDurable(at int) bool {
+	return at < b.durableEnd || b.items[at].durableAhead || b.ended && at == b.failIndex
+}
 
 func (b *Batch[T]) addTicket(at int, ticket T) Verdict {
 	if b.ended {
@@ -200,15 +208,18 @@ func (b *Batch[T]) stopAt(at int) (freed int) {
 }
 
 // TakeStranded removes the settlements that can no longer take effect, because the lease ends before
-// their packets. It appends their answers to dst.
+// their packets. It appends their answers to dst, and the answer to a failure that goes ahead.
 func (b *Batch[T]) TakeStranded(dst []SettleReply[T]) []SettleReply[T] {
 	kept := b.tickets[:0]
 	for _, w := range b.tickets {
-		if w.at < b.stopIndex || w.at == b.failIndex {
+		switch {
+		case w.at == b.failIndex && b.answersFailureEarly():
+			dst = append(dst, b.ticketAnswer(w, false))
+		case w.at < b.stopIndex || w.at == b.failIndex || b.items[w.at].isDoneAhead():
 			kept = append(kept, w)
-			continue
+		default:
+			dst = append(dst, b.ticketAnswer(w, true))
 		}
-		dst = append(dst, b.ticketAnswer(w, true))
 	}
 	b.tickets = kept
 	return dst

@@ -20,23 +20,19 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 	if b.stepInFlight || b.ended {
 		return Step{}, false
 	}
-	to := b.donePrefix()
-	ends := to == b.stopIndex && b.stopIndex < len(b.items)
-	if to == b.durableEnd && !ends {
-		return Step{}, false
-	}
+	to, size := b.donePrefix()
 	if to > b.durableEnd {
 		s.Through = b.items[to-1].Seq
 	}
 	b.results = b.results[:0]
 	for i := b.durableEnd; i < to; i++ {
-		it := &b.items[i]
-		if it.stepBytes() > 0 {
-			b.results = append(b.results, repository.SettleResult{Seq: it.Seq, Result: it.result, Next: it.next()})
-		}
-		s.addExtras(it.extras)
+		b.addDone(&s, &b.items[i])
 	}
-	s.Results = b.results
+	ends := b.addAhead(&s, to, size) && to == b.stopIndex && b.stopIndex < len(b.items)
+	if to == b.durableEnd && !ends && len(s.Ahead) == 0 {
+		return Step{}, false
+	}
+	s.Results, b.stepAhead = b.results, s.Ahead
 	b.stepID++
 	s.ID = b.stepID
 	b.stepEnd, b.stepInFlight, b.stepReportsFailure = to, true, ends && b.failIndex >= 0
@@ -59,6 +55,14 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 		}
 	}
 	return s, true
+}
+
+// addDone adds the result and the extras of a packet that is done.
+func (b *Batch[T]) addDone(s *Step, it *LeasedPacket) {
+	if it.stepBytes() > 0 {
+		b.results = append(b.results, repository.SettleResult{Seq: it.Seq, Result: it.result, Next: it.next()})
+	}
+	s.addExtras(it.extras)
 }
 
 // addExtras copies a settlement's cost and hold into the command. One cost is enough: with a budget, a lease has only one packet.
@@ -98,16 +102,16 @@ func (b *Batch[T]) Overtake() {
 	b.stepInFlight = false
 }
 
-// donePrefix returns the end of the done items that the next step can settle within maxStepBytes.
-func (b *Batch[T]) donePrefix() (to int) {
-	size := 0
+// donePrefix returns the end of the done items that the next step can settle within maxStepBytes. The size
+// is that of these items, or exceeds the limit.
+func (b *Batch[T]) donePrefix() (to, size int) {
 	for to = b.durableEnd; to < b.stopIndex && b.items[to].done; to++ {
 		size += b.items[to].stepBytes()
 		if size > maxStepBytes && to > b.durableEnd {
 			break
 		}
 	}
-	return to
+	return to, size
 }
 
 // StepInFlight reports whether a step is in flight.
@@ -133,10 +137,11 @@ func (b *Batch[T]) StepApplied(ended bool, dst []SettleReply[T]) (answers []Sett
 		settledTo = last
 	}
 	b.durableEnd, b.stepInFlight, b.ended = b.stepEnd, false, ended
+	settled = b.aheadApplied(b.items[from:settledTo])
 	kept := b.tickets[:0]
 	for _, w := range b.tickets {
 		switch {
-		case w.at < last:
+		case w.at < last || b.items[w.at].durableAhead:
 			dst = append(dst, b.ticketAnswer(w, false))
 		case b.ended:
 			dst = append(dst, b.ticketAnswer(w, true))
@@ -145,16 +150,18 @@ func (b *Batch[T]) StepApplied(ended bool, dst []SettleReply[T]) (answers []Sett
 		}
 	}
 	b.tickets = kept
-	return dst, b.items[from:settledTo]
+	return dst, settled
 }
 
 // StepFailed records that the step in flight did not take effect, or that its outcome is unknown. It
 // forgets all settlements that are not durable and appends their tickets to dst, so that the worker
 // can send them again.
 func (b *Batch[T]) StepFailed(dst []SettleReply[T]) []SettleReply[T] {
-	b.stepInFlight, b.stepReportsFailure = false, false
+	b.stepInFlight, b.stepReportsFailure, b.stepHasFailed = false, false, true
 	for i := b.durableEnd; i < len(b.items); i++ {
-		b.items[i].done, b.items[i].result, b.items[i].extras = false, nil, nil
+		if it := &b.items[i]; !it.durableAhead {
+			it.done, it.mayGoAhead, it.result, it.extras = false, false, nil, nil
+		}
 	}
 	// Delivered packets may be settled again. Undelivered packets after stopIndex stay excluded,
 	// because their credit was released.

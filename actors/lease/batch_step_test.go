@@ -56,9 +56,9 @@ func TestNextPacketsAreProposedOnceAndBoundAStep(t *testing.T) {
 	var b Batch[int]
 	b.Reset([]repository.GrantedPacket{{Seq: 1}, {Seq: 2}})
 	large := &Extras{Next: []repository.PublishPacket{{Raw: make([]byte, 400<<10)}}}
-	b.SettleWith(1, Done, FailureDetail{}, nil, large, 0)
-	b.SettleWith(2, Done, FailureDetail{}, nil, large, 0)
-	b.SettleWith(2, Done, FailureDetail{}, nil, nil, 0) // a repeated settlement must not replace the extras
+	b.SettleWith(1, Done, FailureDetail{}, nil, large, false, 0)
+	b.SettleWith(2, Done, FailureDetail{}, nil, large, false, 0)
+	b.SettleWith(2, Done, FailureDetail{}, nil, nil, false, 0) // a repeated settlement must not replace the extras
 	for seq := repository.Seq(1); seq <= 2; seq++ {
 		step, _ := b.NextStep()
 		testkit.Equal(t, "results", step.Results, []repository.SettleResult{{Seq: seq, Next: large.Next}})

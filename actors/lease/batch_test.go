@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -294,6 +295,23 @@ func TestBatchStepIsBounded(t *testing.T) {
 	}
 }
 
+// The failure waits until all packets that are done ahead have been proposed.
+func TestBatchStepsAheadAreBounded(t *testing.T) {
+	b := batchOf(3)
+	for i := 1; i < 3; i++ {
+		b.SettleWith(repository.Seq(10*(i+1)), Done, FailureDetail{}, make([]byte, maxStepBytes*2/3), nil, true, i)
+	}
+	b.Settle(10, Retry, FailureDetail{}, nil, 0)
+	var steps []string
+	for s, ok := b.NextStep(); ok; s, ok = b.NextStep() {
+		b.StepApplied(s.Failed != 0, nil)
+		steps = append(steps, fmt.Sprint(s.Ahead, len(s.Results), s.Failed, len(b.Unsettled())))
+	}
+	if want := []string{"[20] 1 0 2", "[30] 1 10 1"}; !slices.Equal(steps, want) {
+		t.Errorf("ahead, results, failed, unsettled: got %q, want %q", steps, want)
+	}
+}
+
 // A result above maxStepBytes gets its own step.
 func TestBatchSettlesALargeResult(t *testing.T) {
 	b := batchOf(1)
@@ -311,7 +329,7 @@ func TestBatchPromises(t *testing.T) {
 		b := &Batch[int]{}
 		b.Reset(granted(n))
 		said := map[repository.Seq]SettleOutcome{}
-		answered := map[int]int{}
+		answered, ahead := map[int]int{}, map[repository.Seq]bool{}
 		tickets, freed, cursor := 0, 0, repository.Seq(0)
 		note := func(answers []SettleReply[int]) {
 			for _, a := range answers {
@@ -327,10 +345,13 @@ func TestBatchPromises(t *testing.T) {
 			flying = nil
 			if kind == "failed" {
 				note(b.StepFailed(nil))
-				clear(said)
+				maps.DeleteFunc(said, func(seq repository.Seq, _ SettleOutcome) bool { return !ahead[seq] })
 				return
 			}
 			cursor = max(cursor, s.Through)
+			for _, seq := range s.Ahead {
+				ahead[seq] = true
+			}
 			ended := s.Kind != repository.SettleDone || cursor == repository.Seq(10*n)
 			answers, _ := b.StepApplied(ended, nil)
 			note(answers)
@@ -353,7 +374,7 @@ func TestBatchPromises(t *testing.T) {
 				seq := repository.Seq(10 * rapid.IntRange(1, b.delivered).Draw(t, "seq"))
 				o := SettleOutcome(rapid.IntRange(1, 3).Draw(t, "outcome"))
 				tickets++
-				v, k := b.Settle(seq, o, FailureDetail{}, nil, tickets)
+				v, k := b.SettleWith(seq, o, FailureDetail{}, nil, nil, rapid.Bool().Draw(t, "ahead"), tickets)
 				freed += k
 				if v != Accepted {
 					answered[tickets]++
@@ -378,6 +399,11 @@ func TestBatchPromises(t *testing.T) {
 				}
 				if s.Failed != 0 && (said[s.Failed] < Retry || s.Failed != max(cursor, s.Through)+10) {
 					t.Fatalf("a step through %d fails %d, of which the worker said %d", s.Through, s.Failed, said[s.Failed])
+				}
+				for _, seq := range s.Ahead {
+					if said[seq] != Done || ahead[seq] || seq <= max(cursor, s.Through, s.Failed) {
+						t.Fatalf("a step through %d settles %d ahead, of which the worker said %d", s.Through, seq, said[seq])
+					}
 				}
 				flying = &s
 			},

@@ -22,7 +22,7 @@
 //   - [Sizer] (size.go) also takes settlement times. It returns the size of a lease, and the credit that it uses.
 //   - [AdaptiveRate] (adaptive_rate.go) takes settlement times and failures, and returns a worker's rate limit.
 //   - [Batch] (batch*.go) takes one lease's settlements in any order, and returns each [Step] to propose and the
-//     answers to the worker. The steps settle the lease's packets in order. The first failure ends the lease.
+//     answers to the worker. A packet can be done before earlier ones. The first failure ends the lease.
 //   - [Deadlines] (deadlines.go) takes renewals and the time, and returns the expired leases.
 //   - [Borrower] (borrower.go) takes a partition's share of a group's limits. It returns the grants that fit, the
 //     share to give back, and the request to the partition that lends the limits.

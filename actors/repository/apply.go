@@ -82,7 +82,7 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyPublish(body, off, true)
 	case cmdGrant, cmdGrantInTurn, cmdGrantCosted, cmdGrantAhead:
 		return m.applyGrant(kind, body)
-	case cmdSettle, cmdSettleCosted:
+	case cmdSettle, cmdSettleCosted, cmdSettleAhead:
 		return m.applySettle(kind, body)
 	case cmdNext:
 		return m.applyNext(body, off)

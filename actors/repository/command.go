@@ -69,6 +69,9 @@ const (
 	// This command requires LevelSplits.
 	cmdSeal = 70
 
+	// This command requires LevelQueues.
+	cmdSettleAhead = 71 // sequences, followed by the body of cmdSettleCosted
+
 	commandHeader = 6
 )
 
@@ -122,12 +125,19 @@ type Settle struct {
 	// Unstarted counts the lease's packets on which no work has begun. If the command ends the lease, they stop counting against the group's
 	// rate and budget. It requires LevelCostly, and has no effect below LevelCombined.
 	Unstarted uint32
+	// Ahead lists further packets that are done, in ascending order. They follow Through and Failed, and unsettled
+	// packets may lie between them. It requires LevelQueues: see GrantResult.AnyOrder.
+	Ahead []Seq
+	// If Late is true and the group has LateDone, the packet in Ahead is done even though the lease has ended. The
+	// settlement must name no other packet.
+	Late bool
 }
 
 // Flags of cmdSettleCosted.
 const (
 	settleHasCost = 1 << 0
 	settleHolds   = 1 << 1
+	settleIsLate  = 1 << 2 // only in cmdSettleAhead
 
 	settleUnstartedShift = 4 // Settle.Unstarted is stored in the flags, shifted left by this number of bits
 )

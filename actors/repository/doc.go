@@ -36,6 +36,7 @@
 //	grant a lease              grant.go         applyGrant, grantLane
 //	add packets to a lease     grow.go          growLease, mayGrow
 //	settle or expire a lease   settle.go        applySettle, settleLane, endLease
+//	settle ahead, or late      settle_ahead.go  settleAhead, settleLate
 //	expire by time to live     expire.go        applyExpire
 //	sweep by retention         sweep.go         applySweep
 //	drop old ids, producers    housekeep.go     applyHousekeep

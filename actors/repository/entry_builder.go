@@ -150,7 +150,7 @@ func (e *EntryBuilder) AddGrant(g *Grant) {
 }
 
 func (e *EntryBuilder) beginSettle(s *Settle) {
-	if s.Cost == nil && !s.HoldGroup && s.Unstarted == 0 {
+	if s.Cost == nil && !s.HoldGroup && s.Unstarted == 0 && len(s.Ahead) == 0 {
 		e.beginCommand(cmdSettle)
 		return
 	}
@@ -161,7 +161,15 @@ func (e *EntryBuilder) beginSettle(s *Settle) {
 	if s.HoldGroup {
 		flags |= settleHolds
 	}
-	e.beginCommand(cmdSettleCosted)
+	if s.Late {
+		flags |= settleIsLate
+	}
+	if len(s.Ahead) == 0 {
+		e.beginCommand(cmdSettleCosted)
+	} else {
+		e.beginCommand(cmdSettleAhead)
+		e.b = record.AppendSeqs(e.b, s.Ahead)
+	}
 	e.b = record.AppendUvarints(e.b, flags|s.Unstarted<<settleUnstartedShift, cost)
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/waystation/waystation/actors/repository/internal/state"
 )
 
-// A packet that is superseded, or cancelled in one group, is removed from the middle of one lane while other groups
-// still need it. A lane that filters by kind has a record for each of its packets, and deletes that record. Any other
+// A packet that is superseded, done ahead, or cancelled in one group is removed from the middle of one lane while other
+// groups still need it. A lane that filters by kind has a record for each of its packets, and deletes that record. Any other
 // lane stores a "gap": a range of sequences to skip. A gap extends to the next waiting packet, and adjacent gaps are
 // merged. So even a million consecutive removed packets need only one record.
 //

@@ -255,7 +255,7 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	*res = GrantResult{
 		Code: OK, Token: l.Token, Priority: priority, Attempt: h.Attempts,
 		Packets: m.keepPicked(), More: r.Priorities[priority].Last > l.LeaseLast || l.Redriven[priority] > 0,
-		Suspect: h.Failures.AllSilent(),
+		Suspect: h.Failures.AllSilent(), AnyOrder: m.state.LevelQueues(),
 	}
 	if l.ByKind {
 		res.More = l.Taken[priority]+l.Redriven[priority] > uint64(len(m.picked))

@@ -3,8 +3,8 @@ package repository
 import "github.com/waystation/waystation/actors/repository/internal/state"
 
 // A "grant ahead" (Grant.Grows) adds packets to a lane's open lease, so that they are sent while the worker still
-// handles the earlier packets (ADR 0051). The token and the worker stay the same, so the lane still has one lease,
-// whose packets are settled in order. If the lease has ended meanwhile, the command is an ordinary grant. In both
+// handles the earlier packets (ADR 0051). The token and the worker stay the same, so the lane still has one lease.
+// If the lease has ended meanwhile, the command is an ordinary grant. In both
 // cases the group's MaxBatch does not apply if mayGrow returns true.
 
 // mayGrow reports whether packets may be added to the lane's open lease. Some features need a new lease for each batch: priorities take

@@ -86,6 +86,7 @@ func (m *referenceModel) compareGrant(r *modelRepo, g GroupID, got *GrantResult,
 		m.checkGrantHints(r, r.lanes[g], got)
 	}
 	for i, p := range items {
+		r.lanes[g].granted = append(r.lanes[g].granted, modelDelivery{got.Token, p})
 		if got.Packets[i].Seq != p.seq || got.Packets[i].RedriveOf != p.of || got.Packets[i].FirstSeq != p.first || got.Packets[i].AcceptedMs != p.acceptAt {
 			m.t.Fatalf("entry %d grants %q to %d: item %d is %+v, want %+v", m.index(), r.name, g, i, got.Packets[i], p)
 		}

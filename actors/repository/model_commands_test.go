@@ -58,7 +58,7 @@ func (m *referenceModel) anyGroup() GroupID { return GroupID(1 + m.rng.IntN(mode
 func (m *referenceModel) group(g GroupID) modelCommand {
 	cfg := DefaultGroupConfig(m.ns.Qualify(fmt.Sprintf("g%d", g)))
 	cfg.ID, cfg.MaxAttempts, cfg.MaxBatch = g, uint64(1+m.rng.IntN(4)), uint64(2+m.rng.IntN(5))
-	cfg.OrderPolicy = OrderPolicy(m.rng.IntN(3))
+	cfg.OrderPolicy, cfg.LateDone = OrderPolicy(m.rng.IntN(3)), m.anyOrder && g != 1
 	if m.fails {
 		cfg.MaxAttempts, cfg.BackoffBaseMs, cfg.BackoffMaxMs = uint64(9+m.rng.IntN(5)), 1, 1+uint64(m.rng.IntN(100))
 	}
@@ -256,7 +256,9 @@ func (m *referenceModel) settleIn(r *modelRepo, g GroupID) modelCommand {
 				s.Kind = x.Kind
 			}
 		case s.Token != 0:
-			m.fill(&s, l.held)
+			if m.fill(&s, l.held); m.anyOrder {
+				m.addAhead(l, &s)
+			}
 			if m.fails && m.rng.IntN(8) > 0 { // its first packet
 				s.Kind, s.Through, s.Failed, s.RetryAfterMs = []SettleKind{SettleRetry, SettleExpire}[m.rng.IntN(2)], 0, l.held[0].seq, 0
 			}
@@ -264,7 +266,7 @@ func (m *referenceModel) settleIn(r *modelRepo, g GroupID) modelCommand {
 	}
 	if m.rng.IntN(16) == 0 {
 		s.Token = Token(m.rng.Uint64N(m.index() + 3))
-		s.Through = 0
+		s.Through, s.Ahead = 0, nil
 	}
 	if !s.Kind.IsFailure() {
 		s.Failed = 0

@@ -114,7 +114,7 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 func (l *modelLane) again(s *Settle) Code {
 	for _, x := range l.over[:min(len(l.over), record.MaxEndedLeases)] {
 		same := !s.Kind.IsFailure() || s.Kind == x.Kind && s.Failed == x.Failed
-		if s.Token == x.Token && s.Through <= x.Through && same {
+		if s.Token == x.Token && s.Through <= x.Through && same && l.repeatsAhead(s) {
 			return OK
 		}
 	}
@@ -170,6 +170,9 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	if s.Through > l.last || s.Kind.IsFailure() && (len(rest) == 0 || rest[0].seq != s.Failed) {
 		return SettleOutcome{Code: BadSettlement}
 	}
+	if len(s.Ahead) > 0 && (s.Ahead[0] <= s.Failed || slices.Max(s.Ahead) > l.last) {
+		return SettleOutcome{Code: BadSettlement}
+	}
 	for _, x := range s.Results {
 		// A result for a packet that an earlier settlement finished is ignored.
 		if slices.ContainsFunc(l.held[:done], func(p *modelPacket) bool { return p.seq == x.Seq }) {
@@ -178,7 +181,10 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 	}
 	for _, p := range l.held[:done] {
 		r.end(l, p, "done")
-		l.done = p.seq
+		l.done, l.doneUnder = p.seq, append(l.doneUnder, modelDelivery{l.lease, p})
+	}
+	if m.anyOrder {
+		rest = m.settleAhead(r, l, s, rest)
 	}
 	if l.held = rest; s.Kind == SettleDone && len(rest) > 0 {
 		return SettleOutcome{}

@@ -252,7 +252,7 @@ func (m *referenceModel) afterSettlement(r *modelRepo, s *Settle, held []*modelP
 		m.supersedeOutdated(r)
 	}
 	for _, x := range s.Results {
-		if first := len(r.packets); len(x.Next) > 0 && x.Seq <= s.Through && slices.Contains(held, r.packets[x.Seq-1]) {
+		if first := len(r.packets); len(x.Next) > 0 && (x.Seq <= s.Through || slices.Contains(s.Ahead, x.Seq)) && slices.Contains(held, r.packets[x.Seq-1]) {
 			m.expectPublish(r, &x.Next[0], false)
 			m.compareFrom(r, first)
 			m.sel.seen["next"]++

@@ -91,6 +91,7 @@ type modelLane struct {
 	outputs  map[Seq]*modelOutput // by the packet's first sequence
 	modelNewest
 	modelExpedited
+	modelAnyOrder
 }
 
 // modelEnded is an ended lease with its packets.
@@ -159,6 +160,7 @@ type referenceModel struct {
 	sel       *modelSelection // nil: the rules of model_select_test.go are not used
 	costly    bool            // the rules of model_newest_test.go are used too
 	grows     bool            // the rules of model_grow_test.go are used too; most groups and packets then use no special features
+	anyOrder  bool            // the rules of model_any_order_test.go are used too
 	ahead     bool            // the grant that is being checked may exceed the group's MaxBatch
 }
 

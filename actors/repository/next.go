@@ -2,6 +2,7 @@ package repository
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/decode"
@@ -11,8 +12,20 @@ import (
 // published only once, because the command has no effect after a repeated or stale settlement. The backlog
 // and disk limits do not apply to them, because otherwise workers could never empty a full repository.
 
-// settledRange holds the packets in (after, through] that the latest settle command has settled as done.
-type settledRange struct{ after, through Seq }
+// settledRange holds the packets that the latest settle command has settled as done.
+type settledRange struct {
+	after, through Seq   // the packets in (after, through]
+	except         []Seq // without these, which an earlier command has settled ahead; sorted
+	ahead          []Seq // and with these
+}
+
+func (x *settledRange) has(seq Seq) bool {
+	if seq <= x.after || seq > x.through {
+		return slices.Contains(x.ahead, seq)
+	}
+	_, repeated := slices.BinarySearch(x.except, seq)
+	return !repeated
+}
 
 func (e *EntryBuilder) addNext(repo []byte, x *SettleResult) {
 	e.beginCommand(cmdNext)
@@ -31,7 +44,7 @@ func (m *Machine) applyNext(body []byte, off int) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode next packets: %w", d.Err())
 	}
-	if seq <= m.settled.after || seq > m.settled.through || !m.state.LevelCostly() {
+	if !m.settled.has(seq) || !m.state.LevelCostly() {
 		return nil
 	}
 	results := &m.eff.Results

@@ -18,7 +18,11 @@ const maxRetryAfterMs = 24 * 60 * minute
 func (m *Machine) applySettle(kind byte, body []byte) error {
 	d := decode.New(body)
 	var flags, cost uint64
-	if kind == cmdSettleCosted {
+	var ahead []Seq
+	if kind == cmdSettleAhead {
+		ahead = record.ReadSeqs(&d)
+	}
+	if kind != cmdSettle {
 		flags, cost = d.Uvarint(), d.Uvarint()
 	}
 	s := Settle{Group: GroupID(d.Uvarint()), Repo: d.Bytes(), Token: Token(d.Uvarint()), Through: Seq(d.Uvarint())}
@@ -47,6 +51,7 @@ func (m *Machine) applySettle(kind byte, body []byte) error {
 	if m.state.LevelCombined() {
 		s.Unstarted = uint32(flags >> settleUnstartedShift)
 	}
+	s.Ahead, s.Late = ahead, flags&settleIsLate != 0 && len(ahead) == 1
 	m.settled = settledRange{}
 	out, err := m.settleLane(&s)
 	if err != nil {
@@ -74,7 +79,11 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 		return SettleOutcome{}, err
 	}
 	if s.Token == 0 || l.Token != s.Token {
-		return SettleOutcome{Code: s.checkRepeat(l), Ended: true}, nil
+		code := s.checkRepeat(l)
+		if code == Stale && s.Late && g.Cfg.LateDone && m.state.LevelQueues() {
+			code, err = m.settleLate(g, r, l, s)
+		}
+		return SettleOutcome{Code: code, Ended: true}, err
 	}
 	priority := l.LeasePriority
 	through := max(l.Cursors[priority], s.Through)
@@ -83,6 +92,11 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 	}
 	if err := m.settleDone(g, r, l, s, through); err != nil {
 		return SettleOutcome{}, err
+	}
+	if len(s.Ahead) > 0 || l.DoneAhead != nil {
+		if err := m.settleAhead(g, r, l, s); err != nil {
+			return SettleOutcome{}, err
+		}
 	}
 	out := SettleOutcome{Code: OK}
 	if s.Kind != SettleDone || l.Cursors[priority] >= l.LeaseLast {
@@ -105,14 +119,14 @@ func (m *Machine) settleDone(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 			return err
 		}
 	}
+	m.settled = settledRange{after: cursor, through: through, except: l.DoneAhead.Of(l.Token)}
 	for i := range s.Results {
-		if q := s.Results[i].Seq; q > cursor && q <= through && len(s.Results[i].Result) > 0 {
+		if m.settled.has(s.Results[i].Seq) && len(s.Results[i].Result) > 0 {
 			if err := m.storeResult(g, r, priority, l, &s.Results[i]); err != nil {
 				return err
 			}
 		}
 	}
-	m.settled = settledRange{cursor, through}
 	return m.advanceCursor(g, r, l, priority, through)
 }
 
@@ -120,6 +134,9 @@ func (m *Machine) settleDone(g *state.Group, r *state.Repo, l *state.Lane, s *Se
 // packet is not the next one after through.
 func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s *Settle, through Seq) (bool, error) {
 	if through > l.LeaseLast || s.Failed > l.LeaseLast {
+		return true, nil
+	}
+	if n := len(s.Ahead); n > 0 && (s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.LevelQueues()) {
 		return true, nil
 	}
 	if !s.Kind.IsFailure() {
@@ -135,6 +152,9 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	priority, token, worker := l.LeasePriority, l.Token, l.Leaseholder()
 	l.Worker, l.LeasedMs = nil, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: min(l.Cursors[priority], l.LeaseLast)})
+	if m.state.LevelQueues() {
+		rememberLease(g, l)
+	}
 	complete := l.Cursors[priority] >= l.LeaseLast
 	l.Token, l.LeaseMs, l.Dirty = 0, 0, true
 	m.touchLane(g, r, l)
@@ -235,7 +255,7 @@ func (m *Machine) failCharged(g *state.Group, r *state.Repo, l *state.Lane, x *r
 // settlement repeats how that lease ended, and Stale otherwise.
 func (s *Settle) checkRepeat(l *state.Lane) Code {
 	for i := range l.Ended {
-		if x := &l.Ended[i]; x.Token == s.Token && x.Token != 0 && s.repeats(x) {
+		if x := &l.Ended[i]; x.Token == s.Token && x.Token != 0 && s.repeats(x) && s.repeatsAhead(l, x) {
 			return OK
 		}
 	}
@@ -255,6 +275,7 @@ const (
 	RevokedBySeek
 	RevokedByPurge
 	RevokedBySuccessor // a packet of the lease was superseded
+	RevokedByLateDone  // a packet of the lease was done under an earlier lease
 )
 
 // Revocation reports a lease that Apply ended without a settlement. The leader notifies its worker.
@@ -264,7 +285,7 @@ type Revocation struct {
 	Token   Token
 	Session string
 	Cause   RevokeCause
-	Seq     Seq // the cancelled or superseded packet; 0 for the other causes
+	Seq     Seq // the packet that was cancelled, superseded or done; 0 for the other causes
 }
 
 // revokeLease ends the lane's lease, if it has one, as if the worker had released it: no attempt is

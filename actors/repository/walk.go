@@ -218,6 +218,7 @@ func (x *laneMover) rewind(cursor Seq, packets []record.Packet) error {
 		m.endParking(x.g, x.r, l)
 	}
 	l.Cursors[x.priority], l.Heads[x.priority], l.Dirty = cursor, record.HeadAttempts{}, true
+	l.HandedOut[x.priority] = 0
 	if !m.state.LevelInstantMarks() {
 		l.InPlace[x.priority] = record.InPlaceRedrive{}
 	}

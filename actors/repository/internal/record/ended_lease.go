@@ -3,6 +3,7 @@ package record
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/waystation/waystation/internal/decode"
 )
@@ -48,6 +49,11 @@ type EndedLeases [MaxEndedLeases]EndedLease
 func (e *EndedLeases) Add(x EndedLease) {
 	copy(e[1:], e[:])
 	e[0] = x
+}
+
+// MayInclude reports whether the token is that of one of the leases, or may be that of an older lease that was dropped.
+func (e *EndedLeases) MayInclude(token Token) bool {
+	return token < e[len(e)-1].Token || slices.ContainsFunc(e[:], func(x EndedLease) bool { return x.Token == token })
 }
 
 // append encodes each lease as a delta from the next newer one, usually in five bytes.

@@ -12,6 +12,8 @@ type LaneExtras struct {
 	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from LevelCombined on
 	Tenant        string             // the tenant that the last packet with the group's FairBy metadata named; requires LevelTenants
 	EndedWait     EndedWait          // requires LevelTenants
+	DoneAhead     *DoneAhead         // requires LevelQueues
+	HandedOut     [Priorities]Seq    // all waiting packets up to here have been leased, and no later packet is done; requires LevelQueues
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -37,6 +39,7 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	if w := x.EndedWait; w.Seq != 0 {
 		b = AppendUvarints(append(b, endedWaitSection, byte(w.Priority)), uint64(w.Seq), uint64(w.AtMs))
 	}
+	b = x.appendAnyOrder(b)
 	c := x.Charge
 	if c == nil {
 		return append(b, 0)
@@ -69,6 +72,7 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 			d.Fail()
 		}
 	}
+	x.decodeAnyOrder(d)
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {
 		tenant = string(d.Bytes())
@@ -81,7 +85,7 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 }
 
-// Gap is a range of sequences above a lane's cursor that the lane skips, because their packets were superseded or cancelled in this group.
+// Gap is a range of sequences above a lane's cursor that the lane skips, because their packets were superseded, cancelled or done in this group.
 // A gap covers one priority. Last is stored in the record's key, and First in its value.
 type Gap struct{ First, Last Seq }
 

@@ -20,7 +20,7 @@ const (
 	Empty                 // nothing waits in the lane
 	Halted                // the lane is blocked by a dead letter, is being parked, or waits for a walk
 	UnknownGroup          // this partition does not know the group
-	BadSettlement         // not a prefix of the lease's packets
+	BadSettlement         // it reaches beyond the lease, or fails a packet that is not the first
 	Void                  // proposed in another term: nothing happened
 	NameNotAllowed        // the repository does not exist, and its name is not allowed for a new one
 	UnknownNamespace      // this partition does not know the namespace, or has dropped it

@@ -81,7 +81,7 @@ func (st *Partition) publishedStatus(g *Group, r *Repo, l *Lane, x *PacketStatus
 	}
 	switch {
 	case x.State == StateWaiting || waits || !l.ByKind:
-	case l.Unstored || stored && x.Seq > l.Cursors[priority]:
+	case l.Unstored || stored && x.Seq > max(l.Cursors[priority], l.HandedOut[priority]):
 		x.State = StateNotTaken
 	default:
 		x.State, x.Ref, x.AcceptedMs = StatePassed, h.Ref, h.AcceptedMs

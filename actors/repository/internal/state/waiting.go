@@ -48,6 +48,19 @@ func (st *Partition) NextWaiting(g *Group, r *Repo, l *Lane, priority record.Pri
 	return l.withEndedWait(list[0].Packet()), nil
 }
 
+// FindWaiting returns the packet that waits in the lane under the given sequence. The result's sequence is 0 if there is none.
+func (st *Partition) FindWaiting(g *Group, r *Repo, l *Lane, seq record.Seq) (record.Packet, record.Priority, error) {
+	for priority := range record.Priority(record.Priorities) {
+		if seq <= l.Cursors[priority] || !HasWaiting(r, l, priority) {
+			continue
+		}
+		if x, err := st.NextWaiting(g, r, l, priority, seq-1); err != nil || x.Info.Seq == seq {
+			return x, priority, err
+		}
+	}
+	return record.Packet{}, 0, nil
+}
+
 // withEndedWait returns the packet with the delivery time that applies in this lane.
 func (l *Lane) withEndedWait(p record.Packet) record.Packet {
 	p.Info.DeliverAtMs = l.EndedWait.Limit(p.Info.Seq, p.Info.DeliverAtMs)

@@ -104,7 +104,7 @@ func (m *View) LostSinceErase(id record.GroupID, repo []byte, token record.Token
 	}
 	defer m.state.Repos.Trim()
 	_, l, err := m.state.LoadRepoLane(g, repo)
-	return err == nil && (l.Token != token || seq <= l.Cursors[l.LeasePriority]) // a read error is left for Apply to report
+	return err == nil && (l.Token != token || seq <= l.Cursors[l.LeasePriority] || l.DoneAhead.Has(token, seq)) // a read error is left for Apply to report
 }
 
 // StripResend removes the payload and its checksums from a packet whose position is already used, or whose id belongs

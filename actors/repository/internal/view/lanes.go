@@ -190,7 +190,7 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 	if err != nil || l.Token == 0 {
 		return "", err
 	}
-	*res = GrantResult{Code: state.OK, Token: l.Token, Priority: l.LeasePriority, Attempt: 1}
+	*res = GrantResult{Code: state.OK, Token: l.Token, Priority: l.LeasePriority, Attempt: 1, AnyOrder: m.state.LevelQueues()}
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
 	if err != nil {
 		return "", err
@@ -232,4 +232,5 @@ type GrantResult struct {
 	More            bool  // the granted priority may have more packets
 	OtherPriorities bool  // the lane has packets of other priorities
 	Suspect         bool  // all earlier attempts at the first packet ended by lease expiry
+	AnyOrder        bool  // the feature level allows Settle.Ahead
 }

@@ -1,0 +1,175 @@
+package repository
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/internal/testkit"
+)
+
+// This file extends the model of model_newest_test.go with packets that are done ahead or late, at LevelQueues.
+
+// modelDelivery is a packet under a lease.
+type modelDelivery struct {
+	token Token
+	p     *modelPacket
+}
+
+// modelAnyOrder holds the history of a lane's leases.
+type modelAnyOrder struct {
+	granted   []modelDelivery
+	doneUnder []modelDelivery
+}
+
+func TestAnyOrderAgainstModel(t *testing.T) {
+	seeds, seen := uint64(cmp.Or(*modelSeeds, 9)), map[string]int{}
+	for seed := *modelFirst; seed < *modelFirst+seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			m := newCostlyModel(t, seed)
+			cfg := m.first().Config()
+			cfg.Version, cfg.FeatureLevel, m.sel.seen, m.anyOrder = cfg.Version+1, LevelQueues, seen, true
+			m.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
+			m.grows = seed%3 != 0 // few groups then have limits, which allow only one packet in a lease
+			for range 250 {
+				m.step()
+				m.settleOutOfOrder()
+				m.checkSelection()
+				m.checkOutputs()
+			}
+			m.drain()
+			testkit.Equal(t, "gaps left", m.records(record.TableGap), []int{0})
+		})
+	}
+	for _, event := range []string{"done ahead", "ended by a packet before those done ahead", "repeated", "done late", "done late under another lease", "made up"} {
+		if seen[event] == 0 && seeds >= 9 && !t.Failed() {
+			t.Errorf("no seed had the event %q", event)
+		}
+	}
+	t.Log(seen)
+}
+
+// settleOutOfOrder settles a packet of an open lease ahead, or one of an ended lease.
+func (m *referenceModel) settleOutOfOrder() {
+	r, g := m.anyRepo(), m.anyGroup()
+	l := r.lanes[g]
+	if l == nil {
+		return
+	}
+	if l.lease == 0 && len(r.next(l, PriorityNormal)) > 1 && m.rng.IntN(3) > 0 {
+		m.run(m.grant(r, g, 5))
+	}
+	if len(l.granted) == 0 {
+		return
+	}
+	x := l.granted[max(len(l.granted)-1-m.rng.IntN(8), 0)]
+	if l.settled[x.p.seq] != "" && m.rng.IntN(3) > 0 {
+		return
+	}
+	s := Settle{Group: g, Repo: []byte(r.name), Token: x.token, Ahead: []Seq{x.p.seq}}
+	m.addResult(&s, x.p)
+	if x.token == l.lease {
+		m.addCostlySettlement(r, &s)
+		if m.run(m.settleOf(r, s)); l.lease != 0 && m.rng.IntN(2) == 0 {
+			m.run(m.settleIn(r, g))
+		}
+		return
+	}
+	if p := r.packets[len(r.packets)-1]; m.rng.IntN(8) == 0 && !slices.ContainsFunc(l.granted, func(y modelDelivery) bool { return y.p == p }) {
+		s.Ahead, s.Late = []Seq{p.seq}, true
+		m.run(modelCommand{settleOf(s), func(res *Results) { res.Settles = nil }}) // it must change nothing
+		m.sel.seen["made up"]++
+		return
+	}
+	s.Late = true
+	m.addCostlySettlement(r, &s)
+	m.run(modelCommand{settleOf(s), func(res *Results) {
+		if got, want := res.Settles[0].Code, m.expectLate(r, &s, x.p, res.Settles[0].Code); got != want {
+			m.t.Fatalf("entry %d settles %+v: got %v, want %v", m.index(), s, got, want)
+		}
+		res.Settles = nil
+	}})
+}
+
+func (m *referenceModel) addResult(s *Settle, p *modelPacket) {
+	left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, Data: fmt.Appendf(nil, "result of %d", p.seq)}
+	s.Results = append(s.Results, SettleResult{Seq: p.seq, Result: left.Append(nil)})
+}
+
+// addAhead adds some of a lease's later packets to a settlement. It also repeats the results of packets that are done already.
+func (m *referenceModel) addAhead(l *modelLane, s *Settle) {
+	for _, p := range l.held {
+		if p.seq > max(s.Through, s.Failed) && m.rng.IntN(2) == 0 {
+			s.Ahead = append(s.Ahead, p.seq)
+		}
+	}
+	for _, x := range l.doneUnder {
+		if x.token == s.Token {
+			m.addResult(s, x.p)
+		}
+	}
+	if m.rng.IntN(20) == 0 {
+		s.Ahead = append(s.Ahead, l.last+1)
+	}
+}
+
+// settleAhead ends the packets in s.Ahead, and returns the lease's other unsettled packets.
+func (m *referenceModel) settleAhead(r *modelRepo, l *modelLane, s *Settle, held []*modelPacket) (rest []*modelPacket) {
+	for _, p := range held {
+		if !slices.Contains(s.Ahead, p.seq) {
+			rest = append(rest, p)
+			continue
+		}
+		if m.endDone(r, l, s, p); p == held[0] {
+			l.done = p.seq
+		}
+		l.doneUnder = append(l.doneUnder, modelDelivery{l.lease, p})
+		m.sel.seen["done ahead"]++
+	}
+	if len(rest) == 0 && l.done < l.last && len(s.Ahead) == 0 {
+		m.sel.seen["ended by a packet before those done ahead"]++
+	}
+	return rest
+}
+
+func (m *referenceModel) endDone(r *modelRepo, l *modelLane, s *Settle, p *modelPacket) {
+	for _, x := range s.Results {
+		if x.Seq == p.seq {
+			m.keepResult(r, l, s.Group, &x)
+		}
+	}
+	r.end(l, p, "done")
+}
+
+// repeatsAhead reports whether all packets in s.Ahead were done under its token.
+func (l *modelLane) repeatsAhead(s *Settle) bool {
+	return !slices.ContainsFunc(s.Ahead, func(seq Seq) bool {
+		return !slices.ContainsFunc(l.doneUnder, func(x modelDelivery) bool { return x.token == s.Token && x.p.seq == seq })
+	})
+}
+
+// expectLate returns the expected code of a late settlement of a packet that its lease had. After a seek, the Machine may refuse it.
+func (m *referenceModel) expectLate(r *modelRepo, s *Settle, p *modelPacket, got Code) Code {
+	l := r.lanes[s.Group]
+	switch {
+	case l.again(s) == OK:
+		m.sel.seen["repeated"]++
+		return OK
+	case !l.group.cfg.LateDone:
+		return Stale
+	case p.gone || l.settled[p.seq] != "" || l.blocked == p.seq:
+		return OK
+	case l.group.sought && got == Stale:
+		return Stale
+	case l.holds(p):
+		m.revoke(l, p.priority)
+		m.sel.seen["done late under another lease"]++
+	}
+	m.endDone(r, l, s, p)
+	m.supersedeOutdated(r)
+	m.afterSettlement(r, s, []*modelPacket{p}, false)
+	m.sel.seen["done late"]++
+	return OK
+}
