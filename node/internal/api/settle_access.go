@@ -13,18 +13,19 @@ import (
 
 // admitSettlements checks the permissions and the rate limit for settlements that publish follow-up packets. The rate limit may delay it
 // briefly. It returns the admitted settlements in order, and a reply for each refused settlement. Each reply has the settlement's index.
-func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement) (admitted []delivery.Settlement, refused []delivery.SettleReply) {
+func (c *Calls) admitSettlements(ctx context.Context, list []delivery.Settlement, order settleOrder) (admitted []delivery.Settlement, refused []delivery.SettleReply) {
 	first := 0
-	for first < len(list) && len(list[first].Next) == 0 {
+	for len(order) == 0 && first < len(list) && len(list[first].Next) == 0 {
 		first++
 	}
 	if first == len(list) {
 		return list, nil
 	}
 	admitted, deadline := slices.Clone(list[:first]), time.Now().Add(maxRequestWait)
+	order.forgetOld()
 	for i := first; i < len(list); i++ {
 		x := &list[i]
-		if err := c.admitNext(ctx, x, deadline); err != nil {
+		if err := order.admit(x, func() error { return c.admitNext(ctx, x, deadline) }); err != nil {
 			refused = append(refused, delivery.SettleReply{Index: i, Repo: x.Repo, Seq: x.Seq, Refusal: ErrorOf(err)})
 		} else {
 			admitted = append(admitted, *x)
@@ -59,7 +60,7 @@ func (c *Calls) admitNext(ctx context.Context, x *delivery.Settlement, deadline 
 
 // settleAdmitted applies the settlements that the caller may make, and refuses the others. The replies are in the order of the list.
 func (c *Calls) settleAdmitted(ctx context.Context, group string, list []delivery.Settlement) ([]delivery.SettleReply, error) {
-	admitted, refused := c.admitSettlements(ctx, list)
+	admitted, refused := c.admitSettlements(ctx, list, nil)
 	replies, err := c.delivery.Settle(ctx, group, admitted)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +47,7 @@ type stallGuard struct {
 // guardedLease is a lease with packets that the worker has not settled.
 type guardedLease struct {
 	token   repository.Token
-	last    repository.Seq // the last packet that was delivered
+	open    []repository.Seq // the unsettled packets, in order
 	length  time.Duration
 	expires time.Time
 	known   time.Time // when the lease was delivered, or last renewed by the worker
@@ -128,8 +129,10 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 		if i+1 < len(dst) && leaseOf(&dst[i+1]) == leaseOf(d) {
 			continue
 		}
+		open := g.leases[d.Repo].with(dst[from : i+1])
+		from = i + 1
 		length := time.Duration(d.LeaseMs) * time.Millisecond
-		g.leases[d.Repo] = guardedLease{token: d.Token, last: d.Seq, length: length, expires: localExpiry(d.ExpiresMs, length, now), known: now}
+		g.leases[d.Repo] = guardedLease{token: d.Token, open: open, length: length, expires: localExpiry(d.ExpiresMs, length, now), known: now}
 		if period := length / stallChecksPerLease; period < g.period && !g.closed {
 			g.period = period
 			g.timer.Reset(period)
@@ -138,13 +141,42 @@ func (g *stallGuard) Take(limit int, dst []delivery.Delivery) []delivery.Deliver
 	return dst
 }
 
+// with returns the unsettled packets after a delivery of packets that share a lease. Of redelivered packets only the
+// last one counts, because the worker may have settled the others on an earlier stream.
+func (l guardedLease) with(list []delivery.Delivery) []repository.Seq {
+	if last := &list[len(list)-1]; last.Redelivered {
+		return []repository.Seq{last.Seq}
+	}
+	if l.token != list[0].Token {
+		l.open = nil
+	}
+	l.open = slices.Grow(l.open, len(list))
+	for i := range list {
+		l.open = append(l.open, list[i].Seq)
+	}
+	return l.open
+}
+
+// without returns the unsettled packets after a settlement. Unless the packet is done, the later packets leave the lease too.
+func (l guardedLease) without(seq repository.Seq, done bool) []repository.Seq {
+	switch at, found := slices.BinarySearch(l.open, seq); {
+	case !done:
+		return l.open[:at]
+	case !found:
+		return l.open
+	case at == 0:
+		return l.open[1:]
+	default:
+		return slices.Delete(l.open, at, at+1)
+	}
+}
+
 // localExpiry converts a lease's expiry to local time. The result is at most one lease length from now, in case the nodes' clocks differ.
 func localExpiry(expiresMs int64, length time.Duration, now time.Time) time.Time {
 	return now.Add(min(max(time.UnixMilli(expiresMs).Sub(now), 0), length))
 }
 
-// Settle forwards settlements to the session, and stops renewing each lease that is finished. A lease's settlements take effect in order,
-// so the lease is finished once its last packet is settled. Any outcome other than "done" finishes the lease early.
+// Settle forwards settlements to the session, and stops renewing each lease that has no unsettled packet left.
 func (g *stallGuard) Settle(list []delivery.Settlement, done func([]delivery.SettleReply)) {
 	type request struct {
 		token repository.Token
@@ -159,7 +191,13 @@ func (g *stallGuard) Settle(list []delivery.Settlement, done func([]delivery.Set
 		for i := range replies {
 			x := &replies[i]
 			l, q := g.leases[x.Repo], requests[x.Index]
-			if finished := x.Seq >= l.last || !q.done || x.Dead; l.token == q.token && (x.Refusal == nil && finished || isStale(x.Refusal)) {
+			if l.token != q.token {
+				continue
+			}
+			if x.Refusal == nil {
+				l.open = l.without(x.Seq, q.done && !x.Dead)
+			}
+			if g.leases[x.Repo] = l; len(l.open) == 0 || isStale(x.Refusal) {
 				delete(g.leases, x.Repo)
 			}
 		}

@@ -53,6 +53,8 @@ func TestNodeRenewsOnlyLeasesThatAWorkerHolds(t *testing.T) {
 	const first, second = `{"repo_id":"r","lease_token":11,"sequence":1,"outcome":"DONE"}`, `{"repo_id":"r","lease_token":11,"sequence":2,"outcome":"DONE"}`
 	for request, renewed := range map[string]bool{
 		`{"settlements":[` + first + `]}`:                                      true,
+		`{"settlements":[` + second + `]}`:                                     true,
+		`{"settlements":[` + second + `,` + first + `]}`:                       false,
 		`{"settlements":[` + first + `,` + second + `]}`:                       false,
 		`{"settlements":[` + strings.Replace(second, ":11", ":9", 1) + `]}`:    true,
 		`{"settlements":[` + strings.Replace(first, "DONE", "RETRY", 1) + `]}`: false,

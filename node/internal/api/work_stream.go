@@ -66,6 +66,7 @@ type workStream struct {
 	hidesStarts      bool                  // true if the worker does not report which packets it has started
 	drain            *delivery.WorkerDrain // a pointer, because the node's worker list keeps this value after the stream ends
 	lastMessageLarge bool                  // the last message exceeded a default client's limit; used only by sendLoop
+	order            settleOrder           // used only by handleRequest
 
 	*Window                                        // the Window's mutex guards the fields below
 	settlements   []*waystationv1.SettlementResult // answers to send
@@ -75,7 +76,7 @@ type workStream struct {
 }
 
 func newWorkStream(c *Calls, stream workTransport) *workStream {
-	return &workStream{calls: c, stream: stream, drain: new(delivery.WorkerDrain), Window: c.newWindow(stream.Context(), maxUnansweredRequests)}
+	return &workStream{calls: c, stream: stream, drain: new(delivery.WorkerDrain), order: settleOrder{}, Window: c.newWindow(stream.Context(), maxUnansweredRequests)}
 }
 
 func (w *workStream) namespace() namespace.Ref { return namespace.FromContext(w.stream.Context()) }
@@ -336,7 +337,7 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 			s.Started = new(true)
 		}
 	}
-	admitted, refused := w.calls.admitSettlements(w.stream.Context(), settlementsOf(req.GetSettlements()))
+	admitted, refused := w.calls.admitSettlements(w.stream.Context(), settlementsOf(req.GetSettlements()), w.order)
 	if len(refused) > 0 {
 		w.onSettled(refused)
 	}

@@ -203,6 +203,17 @@ func (l *leaseLedger) endLease(k leaseKey) {
 	l.retireIfIdle(rec)
 }
 
+// endLeaseAt records that a packet has failed or was released, so that the later packets have left the lease. The worker
+// may still hold earlier packets.
+func (l *leaseLedger) endLeaseAt(k deliveryKey) {
+	if rec := l.lookup(k.leaseKey); rec != nil {
+		rec.ended = true
+		for at, _ := rec.find(k.seq); at < len(rec.packets); at++ {
+			l.setHeld(rec, &rec.packets[at], false)
+		}
+	}
+}
+
 // returnLease is endLease for a lease that the worker returned.
 func (l *leaseLedger) returnLease(k leaseKey) {
 	l.lookupOrAdd(k).returned = true

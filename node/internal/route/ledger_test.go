@@ -188,3 +188,14 @@ func TestLedgerForgetsLeasesThatGrew(t *testing.T) {
 		t.Error("a packet is remembered after five times as many as the limit")
 	}
 }
+
+func TestFailureLeavesEarlierPacketsHeld(t *testing.T) {
+	var b leaseLedger
+	b.init()
+	for seq := range repository.Seq(3) {
+		b.addDelivery(&delivery.Delivery{Repo: "r", Token: 7, Seq: seq + 1}, time.Now())
+	}
+	if b.endLeaseAt(deliveryKey{leaseKey{"r", 7}, 2}); b.held != 1 {
+		t.Errorf("%d packets are held, want 1", b.held)
+	}
+}

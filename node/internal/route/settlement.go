@@ -196,7 +196,10 @@ func (s *routedSession) finishSettlement(x *pendingSettlement, refusal *refuse.R
 		s.ledger.abortSettlement(x.key())
 		return
 	}
-	s.ledger.finishSettlement(x.key(), stale || x.madeDeadLetter || refusal == nil && x.settlement.Outcome != delivery.OutcomeDone)
+	if refusal == nil && x.settlement.Outcome != delivery.OutcomeDone {
+		s.ledger.endLeaseAt(x.key())
+	}
+	s.ledger.finishSettlement(x.key(), stale || x.madeDeadLetter)
 }
 
 // takeSettlements removes and returns all unanswered settlements. The caller holds s.mu.
