@@ -25,7 +25,7 @@ func TestSettlingOutOfOrderOverHTTP(t *testing.T) {
 		return n.want(status, "POST /v1/groups/g/settle",
 			fmt.Sprintf(`{"settlements":[{"repo_id":"r","sequence":%d,"lease_token":%s,"outcome":"done"}]}`, sequence, token))
 	}
-	contains(t, settle(2, 503), `"expected_sequence":"1"`)
+	settle(2, 200)
 	settle(1, 200)
 	settle(2, 200)
 }

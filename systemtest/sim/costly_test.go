@@ -67,7 +67,7 @@ func (s settings) costly() settings {
 	s.Finished = s.Combined * oneOf(r, 0, 1, 1)
 	if s.Tenants = s.Finished * oneOf(r, 0, 1, 1); s.Tenants > 0 { // two groups of one namespace can share a limit
 		s.Consumers = max(s.Consumers, 3)
-		s.Workers = s.Consumers * s.Groups
+		s.Workers, s.AnyOrder = s.Consumers*s.Groups, s.Singly
 	}
 	return s
 }

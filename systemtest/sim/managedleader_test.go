@@ -139,6 +139,9 @@ func (d *partitionLeader) syncCatalog() {
 		if w.settings.Splits > 0 {
 			c.FeatureLevel = repository.LevelSplits
 		}
+		if w.hasTenants() && w.settings.AnyOrder > 0 {
+			c.FeatureLevel = repository.LevelQueues
+		}
 		submit(func(b *repository.EntryBuilder) { b.AddConfigure(&c) }, (*entryCheck).raiseLevel)
 	}
 	for _, c := range w.catalog.namespaces {

@@ -241,7 +241,7 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 	f := endedLease{kind: s.Kind, failed: s.Failed, through: l.items[0] - 1}
 	left := l.items[:0:0]
 	for _, seq := range l.items {
-		if seq <= s.Through {
+		if seq <= s.Through || slices.Contains(s.Ahead, seq) {
 			l.ended[seq] = true
 		}
 		if l.ended[seq] {

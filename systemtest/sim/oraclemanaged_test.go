@@ -222,7 +222,7 @@ func (e *entryCheck) settle(x *proposedEntry, i int) {
 		e.supersede(laneKey{s.Group, string(s.Repo)}, 0)
 	}
 	e.publishNext(s, slices.DeleteFunc(open, func(seq repository.Seq) bool {
-		return s.Token != token || e.res.Settles[i].Code != repository.OK || seq > s.Through
+		return s.Token != token || e.res.Settles[i].Code != repository.OK || seq > s.Through && !slices.Contains(s.Ahead, seq)
 	}))
 }
 

@@ -17,15 +17,15 @@ const (
 // settleCallback receives the reply to a settlement. It is called once.
 type settleCallback func(v settleVerdict)
 
-// settlePacket handles the settlement of one packet, as a session does. A settlement that arrives
-// out of order waits in the lease's batch. A settlement for an untracked lease goes to Apply.
+// settlePacket handles the settlement of one packet, as a session does. Below level 17, a settlement that
+// arrives out of order waits in the lease's batch. A settlement for an untracked lease goes to Apply.
 func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq repository.Seq, o lease.SettleOutcome, answer settleCallback) {
 	l := d.leases[key]
 	if l == nil || l.token != token {
 		d.settleUntracked(key, token, seq, o, answer)
 		return
 	}
-	switch v, _ := l.batch.Settle(seq, o, lease.FailureDetail{Text: []byte("no")}, nil, answer); v {
+	switch v, _ := l.batch.SettleWith(seq, o, lease.FailureDetail{Text: []byte("no")}, nil, nil, d.allowsAnyOrder(), answer); v {
 	case lease.Accepted:
 		d.advance(l)
 	case lease.Repeated:
@@ -33,6 +33,10 @@ func (d *partitionLeader) settlePacket(key laneKey, token repository.Token, seq 
 	default:
 		answer(settleRefused)
 	}
+}
+
+func (d *partitionLeader) allowsAnyOrder() bool {
+	return d.g.part.machine.Config().FeatureLevel >= repository.LevelQueues
 }
 
 // settleUntracked lets Apply judge a settlement whose token matches no tracked lease.
@@ -46,7 +50,9 @@ func (d *partitionLeader) settleUntracked(key laneKey, token repository.Token, s
 	s := repository.Settle{Group: key.group, Repo: []byte(key.repo), Token: token}
 	switch o {
 	case lease.Done:
-		s.Through = seq
+		if s.Through = seq; d.allowsAnyOrder() {
+			s.Through, s.Ahead = 0, []repository.Seq{seq}
+		}
 	case lease.Retry:
 		s.Kind, s.Failed = repository.SettleRetry, seq
 	case lease.Dead:
@@ -73,7 +79,7 @@ func (d *partitionLeader) advance(l *openLease) {
 	}
 	d.settles = append(d.settles, settleCommand{
 		cmd: repository.Settle{
-			Group: l.key.group, Repo: []byte(l.key.repo), Token: l.token,
+			Group: l.key.group, Repo: []byte(l.key.repo), Token: l.token, Ahead: step.Ahead,
 			Through: step.Through, Kind: step.Kind, Failed: step.Failed, Error: step.Error, RetryAfterMs: step.RetryAfterMs, Uncharged: step.Uncharged,
 		},
 		done: func(out *repository.SettleOutcome) { d.onStepApplied(l, step.ID, out) },

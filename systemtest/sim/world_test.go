@@ -55,6 +55,7 @@ type settings struct {
 	Combined          int // if 1, a costly run uses level 13
 	Finished          int // if 1, a run with Combined uses level 14
 	Tenants           int // if 1, a run with Finished uses level 15
+	AnyOrder          int // if 1, a run with Tenants uses level 17, at which packets are done ahead
 	Splits            int // how many partitions a run with Tenants splits, at level 16
 	Absent            int // the node that is down during the first two splits, or 0
 	// Zones is the number of zones; 0 means none. NearMs and FarMs are round trips between them.
