@@ -135,8 +135,12 @@ func TestLeaseEndsWithItsLastUnsettledPacket(t *testing.T) {
 		then func(d *deliveryHarness, held []Delivery)
 		left time.Duration
 	}{
-		"nothing is settled":      {func(*deliveryHarness, []Delivery) {}, 10 * time.Minute},
-		"the longest is settled":  {func(d *deliveryHarness, held []Delivery) { d.mustFinish(&held[0]) }, time.Minute},
+		"nothing is settled":     {func(*deliveryHarness, []Delivery) {}, 10 * time.Minute},
+		"the longest is settled": {func(d *deliveryHarness, held []Delivery) { d.mustFinish(&held[0]) }, time.Minute},
+		"a later one is settled": {func(d *deliveryHarness, held []Delivery) {
+			d.mustRenew(packetFor(&held[2], time.Hour))
+			d.mustFinish(&held[2])
+		}, 10 * time.Minute},
 		"the whole lease changes": {func(d *deliveryHarness, held []Delivery) { d.mustRenew(leaseFor(&held[0], time.Second)) }, time.Second},
 		"the others have passed": {func(d *deliveryHarness, held []Delivery) {
 			actorstest.Pass(2 * time.Minute)
@@ -208,12 +212,14 @@ func TestRenewalsWithALengthThatAreRefused(t *testing.T) {
 	}
 	withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, held []Delivery) {
 		d.mustFinish(&held[0])
+		d.mustFinish(&held[2])
 		token := held[0].Token
 		for _, c := range []struct {
 			ref  LeaseRef
 			want string
 		}{
 			{packetFor(&held[0], 0), "INVALID_ARGUMENT sequence"},
+			{packetFor(&held[2], 0), "INVALID_ARGUMENT sequence"},
 			{packetFor(&Delivery{Repo: "r", Token: token, Seq: 4}, 0), "INVALID_ARGUMENT sequence"},
 			{LeaseRef{Repo: "r", Token: token, Seq: 2}, "INVALID_ARGUMENT lease_ms"},
 			{leaseFor(&held[1], 12*time.Hour+time.Millisecond), "INVALID_ARGUMENT lease_ms"},

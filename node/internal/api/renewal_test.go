@@ -22,9 +22,7 @@ func (clusterWithOldNode) EnableRenewalLengths(context.Context) error {
 func TestRenewalWithALengthNeverReachesAnOldNode(t *testing.T) {
 	c := newFixture().calls
 	c.cluster = clusterWithOldNode{}
-	q := &waystationv1.RenewRequest{Group: "g", Leases: []*waystationv1.LeaseRef{{RepoId: "r", LeaseToken: 11}}}
-	testkit.Must(c.Renew(t.Context(), q))
-	q.Leases[0].LeaseMs = new(uint32(0))
+	q := &waystationv1.RenewRequest{Group: "g", Leases: []*waystationv1.LeaseRef{{RepoId: "r", LeaseToken: 11, LeaseMs: new(uint32(0))}}}
 	_, err := c.Renew(t.Context(), q)
 	testkit.Equal(t, "error", ErrorOf(err).Message, "first update node b")
 
@@ -34,5 +32,7 @@ func TestRenewalWithALengthNeverReachesAnOldNode(t *testing.T) {
 		w.takeCalls()
 		w.request(`{"renewals":[{"repo_id":"r","lease_token":11,"lease_ms":0}]}`)
 		testkit.Equal(t, "calls, responses", []any{w.takeCalls(), w.responses()}, []any{"", []string{"renewals=1"}})
+		w.request(`{"renewals":[{"repo_id":"r","lease_token":11}]}`)
+		testkit.Equal(t, "calls for a plain renewal", w.takeCalls(), "renew 1")
 	})
 }

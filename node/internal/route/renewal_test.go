@@ -15,9 +15,10 @@ func TestRenewalWithALengthReachesTheLeaderOfAStream(t *testing.T) {
 	}{{delivery.LeaseRef{LeaseMs: new(uint32(0))}, 0}, {delivery.LeaseRef{LeaseMs: new(uint32(0)), Seq: 2}, 2}} {
 		withHeldLease(t, func(t *testing.T, h *heldLease) {
 			h.s.Drain()
+			h.leader.calls.expect(t, "calls", "drain")
 			c.ref.Repo, c.ref.Token = h.lease.Repo, h.lease.Token
 			h.s.Renew([]delivery.LeaseRef{c.ref}, h.renewed.addAll)
-			h.leader.calls.expect(t, "calls", "drain", c.ref)
+			h.leader.calls.expect(t, "calls", c.ref)
 			h.leader.answers.one(t)(nil)
 			h.renewed.expect(t, "answers", delivery.RenewReply{Repo: h.lease.Repo, Token: h.lease.Token, ExpiresMs: 77})
 			testkit.Equal(t, "held", h.s.Held(), c.held)
