@@ -30,9 +30,12 @@ const (
 	// SplitStateFormat is the format of a state, an export or a backup that may hold the records of feature level 16.
 	SplitStateFormat = 18
 
+	// QueuesStateFormat is the format of a state, an export or a backup that may hold the records of feature level 17.
+	QueuesStateFormat = 19
+
 	// newestStateFormat is the highest version that RaiseStateFormat may write. Records of version 6 are read
 	// unchanged.
-	newestStateFormat = SplitStateFormat
+	newestStateFormat = QueuesStateFormat
 )
 
 const formatFile = "FORMAT"

@@ -155,7 +155,10 @@ func (t *restoreTarget) openFile(ctx context.Context, f File) (io.Closer, *wayst
 	if err == nil && (head.GetGroup() != f.Group || head.GetIndex() != f.Index) {
 		err = fmt.Errorf("%w: it is of group %d at %d", ErrDamaged, head.GetGroup(), head.GetIndex())
 	}
-	known := []uint32{storage.StateFormat, storage.PackedStateFormat, storage.CombinedStateFormat, storage.FinishedStateFormat, storage.TenantsStateFormat, storage.SplitStateFormat}
+	known := []uint32{
+		storage.StateFormat, storage.PackedStateFormat, storage.CombinedStateFormat, storage.FinishedStateFormat, storage.TenantsStateFormat,
+		storage.SplitStateFormat, storage.QueuesStateFormat,
+	}
 	if err == nil && !slices.Contains(known, head.GetFormat()) {
 		err = fmt.Errorf("%w: its records are of format %d, this program knows %v: restore with the version that wrote it",
 			ErrFormat, head.GetFormat(), known)
