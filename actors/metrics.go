@@ -30,7 +30,7 @@ type relayMetrics struct {
 	restarts                   prometheus.Counter
 	deadLetters                *metric.CounterVec
 	kinds                      *kindCounters
-	superseded                 *metric.CounterVec
+	superseded, dropped        *metric.CounterVec
 	contentHits, contentMisses prometheus.Counter
 }
 
@@ -52,6 +52,7 @@ func newRelayMetrics(names namespace.Names) *relayMetrics {
 		restarts:        s.Counter("waystation_actor_restarts_total", "Restarts of repository actors that failed."),
 		deadLetters:     metric.NewCounterVec(names, "waystation_dead_letters_total", "Packets that became dead letters, by group and reason.", "reason"),
 		superseded:      metric.NewCounterVec(names, "waystation_superseded_total", "Packets that a later packet has replaced, by group."),
+		dropped:         metric.NewCounterVec(names, "waystation_expired_deleted_total", "Packets that expired without a dead letter, by group."),
 		contentHits:     contentIDs.WithLabelValues("hit"),
 		contentMisses:   contentIDs.WithLabelValues("miss"),
 	}
@@ -85,7 +86,8 @@ func (r *Relay) registerMetrics(reg prometheus.Registerer) error {
 	s.GaugeFunc("waystation_actors_active", "Active repository actors.", func() float64 { return float64(r.activeActors.Load()) })
 	s.GaugeFunc("waystation_actors_parked", "Repositories whose actor kept failing and is stopped.", func() float64 { return float64(len(r.ParkedRepositories())) })
 	metric.Add(s, deadLetterCollector{r.metrics.deadLetters, r})
-	metric.Add(s, supersededCollector{r.metrics.superseded, r})
+	metric.Add(s, groupCounterCollector{r.metrics.superseded, r})
+	metric.Add(s, groupCounterCollector{r.metrics.dropped, r})
 	metric.Add(s, r.newDepthCollector(r.depthsForMetrics))
 	metric.Add(s, metric.NewGroupDesc(r.cfg.Namespaces, "waystation_dead_letters_held", "Dead letters that a group has now.").Gauge(r.sendHeld))
 	return s.Register(reg)
@@ -130,13 +132,13 @@ func (c deadLetterCollector) groups() []string {
 	return slices.Collect(maps.Keys(all))
 }
 
-// supersededCollector exports each group's count of superseded packets, and stops exporting it once the group is deleted.
-type supersededCollector struct {
+// groupCounterCollector exports a counter for each group, and stops exporting it once the group is deleted.
+type groupCounterCollector struct {
 	*metric.CounterVec
 	relay *Relay
 }
 
-func (c supersededCollector) Collect(ch chan<- prometheus.Metric) {
+func (c groupCounterCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, group := range c.Groups() {
 		if exists := c.relay.cfg.HasGroup; exists != nil && !exists(group) {
 			c.Delete(group)

@@ -88,6 +88,8 @@ func (f *Facts) failureText(charged uint32) string {
 	attempts := fmt.Sprintf("%d of %d attempts", charged, f.Group.MaxAttempts)
 	if charged == 0 {
 		attempts = "without using up an attempt"
+	} else if f.Group.MaxAttempts == 0 {
+		attempts = fmt.Sprintf("%d of unlimited attempts", charged)
 	}
 	text := fmt.Sprintf("packet %d failed %s. %s", next.Seq, attempts, formatFailure(&next.Failure))
 	if next.Failure.Silent {

@@ -53,7 +53,8 @@ type Results struct {
 	withdrawnKeys  [][]byte // the packets' keys for EachLaneChange
 	changedGroups  []GroupID
 	Superseded     []GroupCount
-	Held           []GroupID // groups for which a settlement has started a hold
+	Dropped        []GroupCount // packets that expired without a dead letter
+	Held           []GroupID    // groups for which a settlement has started a hold
 	Outputs        []OutputOutcome
 	Expedited      []ExpediteOutcome
 	Reclaimed      int64 // bytes that reclaim commands have freed
@@ -71,7 +72,7 @@ func (r *Results) Reset() {
 		Publish:   r.Publish[:0], Grants: r.Grants[:0], Settles: r.Settles[:0], Dead: r.Dead[:0],
 		Lanes: r.Lanes[:0], NewDeadLetters: r.NewDeadLetters[:0], items: r.items[:0],
 		Revoked: r.Revoked[:0], Withdrawn: r.Withdrawn[:0], withdrawnKeys: r.withdrawnKeys[:0], changedGroups: r.changedGroups[:0],
-		Superseded: r.Superseded[:0], Held: r.Held[:0], Outputs: r.Outputs[:0], Expedited: r.Expedited[:0],
+		Superseded: r.Superseded[:0], Dropped: r.Dropped[:0], Held: r.Held[:0], Outputs: r.Outputs[:0], Expedited: r.Expedited[:0],
 	}
 }
 
@@ -85,12 +86,14 @@ func (r *Results) countEnded(g GroupID, reason Reason, n int) {
 	r.NewDeadLetters = append(r.NewDeadLetters, DeadLetterCount{Group: g, Reason: reason, Count: n})
 }
 
-func (r *Results) countSuperseded(g GroupID, n int) {
-	for i := range r.Superseded {
-		if r.Superseded[i].Group == g {
-			r.Superseded[i].Count += n
-			return
+func (r *Results) countSuperseded(g GroupID, n int) { r.Superseded = addCount(r.Superseded, g, n) }
+
+func addCount(list []GroupCount, g GroupID, n int) []GroupCount {
+	for i := range list {
+		if list[i].Group == g {
+			list[i].Count += n
+			return list
 		}
 	}
-	r.Superseded = append(r.Superseded, GroupCount{g, n})
+	return append(list, GroupCount{g, n})
 }

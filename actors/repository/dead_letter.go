@@ -10,7 +10,7 @@ import (
 
 // addDeadLetter stores a packet as a dead letter of the group. h holds the packet's attempts. The
 // caller advances the cursor. A packet that a pending mark passes ends without a dead letter, unless a
-// worker has failed it.
+// worker has failed it. An expired packet may also need none: see dropIfExpired.
 func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority, x *record.Packet, reason Reason, h *record.HeadAttempts) error {
 	seq := x.Info.Seq
 	if g.Walk != nil {
@@ -29,6 +29,9 @@ func (m *Machine) addDeadLetter(g *state.Group, r *state.Repo, priority Priority
 				return err
 			}
 		}
+	}
+	if dropped, err := m.dropIfExpired(g, r, priority, x, reason); dropped || err != nil {
+		return err
 	}
 	dead := record.Dead{
 		Reason: reason, Priority: priority, Attempts: h.Attempts, AtMs: m.state.LogTimeMs, AcceptedMs: x.AcceptedMs,

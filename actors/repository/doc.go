@@ -78,6 +78,7 @@
 //	back-off or dead letter             settle.go           failCharged
 //	skip, block or park                 order_policy.go     applyOrderPolicy
 //	expiry by a group's time to live    expire.go           expireHeadByGroupTTL
+//	expiry without a dead letter        expire_delete.go    dropIfExpired, extendedRetentionMs
 //	when a lane is ready                state/lane_reads.go ReadyTimes
 //	when a settled packet is deleted    retained.go         advanceCursor
 //	the same with kinds, keep or a seek unclaimed.go        releasePassed

@@ -219,7 +219,7 @@ func (m *Machine) expireHeadByGroupTTL(g *state.Group, r *state.Repo, l *state.L
 // the ready index: a lane's time there is not earlier than the arrival of its head.
 func (m *Machine) expireByGroupTTL(limit int) error {
 	for g := range m.state.BusyGroups() {
-		if g.Cfg.TimeToLiveMs == 0 || limit <= 0 {
+		if g.Cfg.TimeToLiveMs == 0 || limit <= 0 || m.state.LevelQueues() && m.state.IsEmpty(g) {
 			continue
 		}
 		if err := m.storeTouched(); err != nil { // the index must include this entry's changes so far

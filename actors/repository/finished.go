@@ -42,13 +42,13 @@ func (m *Machine) finishEmptied() error {
 // canFinish reports whether only ids and results refer to a repository without packets. If so, all its stored lanes are cached.
 func (m *Machine) canFinish(ns *state.Namespace, r *state.Repo) (bool, error) {
 	_, keeps := m.state.OldestKeptMs[ns.Cfg.ID]
-	if keeps || len(ns.Selection.Walking) > 0 || ns.DeletedGroups > 0 {
+	if keeps || m.state.AwaitsVisit(ns, r) {
 		return false, nil
 	}
 	if r.HasWaitingIDs || r.HasTakers() || r.Producers.Inline != nil || r.Producers.HasOthers {
 		return false, nil
 	}
-	for _, g := range ns.Groups {
+	for _, g := range m.state.PossibleTakers(ns, r) {
 		if !g.TakesRepo(r.ID) {
 			continue
 		}

@@ -18,6 +18,10 @@ func (x *mixedRun) addCostlySettings(c *GroupConfig) {
 		c.DebounceMs, c.DebounceMaxMs, c.StopSuperseded = x.oneOf(0, 0, second, hour), x.oneOf(0, minute), x.rng.IntN(3) == 0
 	}
 	c.RateLimit, c.RatePeriodMs, c.Budget, c.MaxInFlight = x.oneOf(0, 0, 0, 5), x.oneOf(0, minute), x.oneOf(0, 0, 0, 10), x.oneOf(0, 0, 0, 2)
+	if x.level >= LevelQueues && x.rng.IntN(2) == 0 {
+		deletingAfter(x.oneOf(0, 20*minute, 3*hour))(c)
+		c.MaxAttempts = x.oneOf(0, 1)
+	}
 	if x.level >= LevelTenants {
 		c.FairBy = []string{"", "owner", "meta:v"}[x.rng.IntN(3)]
 		known, _ := x.first().GroupByID(c.ID)

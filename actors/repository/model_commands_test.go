@@ -60,7 +60,7 @@ func (m *referenceModel) group(g GroupID) modelCommand {
 	cfg.ID, cfg.MaxAttempts, cfg.MaxBatch = g, uint64(1+m.rng.IntN(4)), uint64(2+m.rng.IntN(5))
 	cfg.OrderPolicy = OrderPolicy(m.rng.IntN(3))
 	if m.fails {
-		cfg.MaxAttempts, cfg.BackoffBaseMs, cfg.BackoffMaxMs = uint64(9+m.rng.IntN(5)), 1, 1+uint64(m.rng.IntN(100))
+		cfg.MaxAttempts, cfg.BackoffBaseMs, cfg.BackoffMaxMs = uint64(m.anyOf(9, 10, 11, 12, 0)), 1, 1+uint64(m.rng.IntN(100))
 	}
 	if m.rng.IntN(2) == 0 {
 		cfg.TimeToLiveMs = uint64(m.rng.IntN(m.anyOf(5*second, 20*minute, modelRetention+hour)))

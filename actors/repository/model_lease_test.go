@@ -225,7 +225,7 @@ func (m *referenceModel) expectSettle(r *modelRepo, s *Settle) SettleOutcome {
 		return out
 	case s.Kind == SettleDead:
 		reason = ReasonRejected
-	case uint64(h.attempts) < cfg.MaxAttempts:
+	case cfg.MaxAttempts == 0 || uint64(h.attempts) < cfg.MaxAttempts:
 		delay := cfg.Backoff(h.attempts, uint64(l.over[0].Token))
 		if s.Kind == SettleRetry {
 			delay = max(delay, min(int64(s.RetryAfterMs), 24*60*minute))

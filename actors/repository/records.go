@@ -122,6 +122,9 @@ func DefaultGroupConfig(name string) GroupConfig { return record.DefaultGroupCon
 // ValidatePatterns returns the first fault of one list of a [Filter].
 func ValidatePatterns(list []string) error { return record.ValidatePatterns(list) }
 
+// PatternsOverlap reports whether some name matches two lists of patterns.
+func PatternsOverlap(a, b []string) bool { return record.PatternsOverlap(a, b) }
+
 // PriorityOf converts a value of the public enum.
 func PriorityOf(enum uint8) Priority { return record.PriorityOf(enum) }
 

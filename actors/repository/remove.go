@@ -203,7 +203,7 @@ func (m *Machine) removeLanes(g *state.Group, limit int) (n int, done bool, err 
 	if g.Namespace.IsDropped() {
 		return 0, true, nil // the namespace's removal deletes all packets
 	}
-	names, err := m.repoNames(g.Namespace.Cfg.ID, g.Removal.After, limit)
+	names, err := m.reposToRemove(g, limit)
 	if err != nil {
 		return 0, false, err
 	}
@@ -223,6 +223,19 @@ func (m *Machine) removeLanes(g *state.Group, limit int) (n int, done bool, err 
 		g.Removal.After = bytes.Clone(escaped)
 	}
 	return n, len(names) < limit, nil
+}
+
+// reposToRemove returns the next repositories that a group's removal visits, escaped as in keys. From LevelQueues on it
+// omits those outside the group's patterns, so that deleting an empty group does not read all the other groups' backlogs.
+func (m *Machine) reposToRemove(g *state.Group, limit int) (escaped [][]byte, err error) {
+	if !m.state.LevelQueues() {
+		return m.repoNames(g.Namespace.Cfg.ID, g.Removal.After, limit)
+	}
+	names, err := m.state.ReposFrom(g, append(bytes.Clone(g.Removal.After), 0), limit)
+	for _, name := range names {
+		escaped = append(escaped, record.AppendRepo(nil, name))
+	}
+	return escaped, err
 }
 
 // removeLane deletes about limit packets that only this group's lane retained.

@@ -185,7 +185,10 @@ func (m *Machine) sweepPacket(r *state.Repo, priority Priority, x *record.Run, i
 	}
 	h := x.Packet(i)
 	seq := h.Info.Seq
-	forMs, err := m.sweepExemptionMs(r, priority, seq)
+	forMs, err := m.extendedRetentionMs(r, priority, &h)
+	if forMs == 0 && err == nil {
+		forMs, err = m.sweepExemptionMs(r, priority, seq)
+	}
 	if forMs = max(forMs, m.heldExemptionMs(r, &h)); forMs != 0 || err != nil {
 		return 0, max(x.AcceptedMs, m.state.LogTimeMs-retentionMs+forMs), err
 	}

@@ -104,7 +104,7 @@ func (m *Machine) expireUnordered(name, packetID []byte) (againMs int64, err err
 // isInUse reports whether a repository is still needed by records that have no known expiry time.
 func (m *Machine) isInUse(ns *state.Namespace, r *state.Repo) (used bool, err error) {
 	// Keep the repository while a group is being removed, because the removal needs it to find the group's taken packets.
-	if r.RetainedPackets() > 0 || r.HasWaitingIDs || len(ns.Selection.Walking) > 0 || ns.DeletedGroups > 0 {
+	if r.RetainedPackets() > 0 || r.HasWaitingIDs || m.state.AwaitsVisit(ns, r) {
 		return true, nil
 	}
 	if p := r.Producers.Inline; p != nil && !m.state.IdleExpired(p.SeenMs, m.state.LogTimeMs) {
@@ -117,7 +117,7 @@ func (m *Machine) isInUse(ns *state.Namespace, r *state.Repo) (used bool, err er
 	if _, keeps := m.state.OldestKeptMs[ns.Cfg.ID]; keeps { // a KeptRange record may remain after its packets are deleted
 		prefixes = append(prefixes, record.AppendRepo(state.CloneKey(m.state.Keys.Table(record.TableKept)), r.ID))
 	}
-	for _, g := range ns.Groups {
+	for _, g := range m.state.PossibleTakers(ns, r) {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil || l.Redriven != [Priorities]uint64{} || l.Token != 0 || l.IsHalted() {
 			return true, err
@@ -166,8 +166,8 @@ func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID [
 				return id.AtMs + int64(ns.Limits.DedupWindowMs), ok
 			})
 		}
-		for i := 0; i < len(ns.Groups) && b.UntilMs > m.state.LogTimeMs; i++ {
-			scan(state.WithoutSeq(m.state.Keys.Result(b.ID, ns.Groups[i].Cfg.ID, r.ID, 0)), func(v []byte) (int64, bool) {
+		for i, groups := 0, m.state.PossibleTakers(ns, r); i < len(groups) && b.UntilMs > m.state.LogTimeMs; i++ {
+			scan(state.WithoutSeq(m.state.Keys.Result(b.ID, groups[i].Cfg.ID, r.ID, 0)), func(v []byte) (int64, bool) {
 				o, ok := record.DecodeOutcome(v)
 				return o.UntilMs, ok
 			})
@@ -181,7 +181,8 @@ func (m *Machine) forgetRepo(ns *state.Namespace, r *state.Repo) error {
 	if err := m.storeTouched(); err != nil {
 		return err
 	}
-	for _, g := range ns.Groups {
+	groups := m.state.PossibleTakers(ns, r)
+	for _, g := range groups {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil {
 			return err
@@ -203,8 +204,8 @@ func (m *Machine) forgetRepo(ns *state.Namespace, r *state.Repo) error {
 	}
 	// Cache the lanes as empty. Until this entry's writes are committed, a read from the state would still find the deleted lanes.
 	r, err := m.state.LoadRepo([]byte(r.ID))
-	for i := 0; i < len(ns.Groups) && err == nil; i++ {
-		_, err = m.state.CachedLane(ns.Groups[i], r)
+	for i := 0; i < len(groups) && err == nil; i++ {
+		_, err = m.state.CachedLane(groups[i], r)
 	}
 	return err
 }

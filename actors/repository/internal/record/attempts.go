@@ -138,7 +138,7 @@ func (h *HeadAttempts) DeadReason(maxAttempts uint64, rejected bool) Reason {
 	switch {
 	case rejected:
 		return ReasonRejected
-	case uint64(h.Attempts) < maxAttempts:
+	case maxAttempts == 0 || uint64(h.Attempts) < maxAttempts:
 		return 0
 	case h.Failures.AllSilent():
 		return ReasonPoison

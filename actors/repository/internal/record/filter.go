@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -152,4 +153,19 @@ func MatchesPatterns(list []string, name string) bool {
 		}
 	}
 	return included || !restricted
+}
+
+// PatternsOverlap reports whether some name matches both lists. It tries one name for each pattern that includes. For a
+// prefix, that name ends in a byte that is not UTF-8, so only the exclusions of the whole prefix match it.
+func PatternsOverlap(a, b []string) bool {
+	for _, text := range slices.Concat(a, b, []string{"*"}) {
+		p, _ := ParsePattern(text)
+		if p.Prefix {
+			p.Name += "\xff"
+		}
+		if !p.Excludes && MatchesPatterns(a, p.Name) && MatchesPatterns(b, p.Name) {
+			return true
+		}
+	}
+	return false
 }

@@ -17,6 +17,7 @@ type selection struct {
 // filterIndex finds a namespace's groups by repository and kind.
 type filterIndex struct {
 	unfiltered []*Group
+	onlyByKind []*Group
 	Repos      *patternIndex[Audience]
 	Kinds      *kindIndex // of the groups that filter only by kind
 }
@@ -25,6 +26,7 @@ type filterIndex struct {
 // lists are sorted by id, and never change.
 type Audience struct {
 	Index    *filterIndex // the audience is outdated when its namespace has another index
+	All      []*Group     // groups that take any of its packets
 	ByCursor []*Group     // groups that take every packet, with or without a filter
 	ByRepo   []*Group     // those of them with a filter
 	Kinds    *kindIndex   // of the groups that filter by both repository and kind
@@ -71,19 +73,19 @@ func (ns *Namespace) Filters() *filterIndex {
 		return ns.Selection.index
 	}
 	x := &filterIndex{}
-	var byRepo, onlyByKind []*Group
+	var byRepo []*Group
 	for _, g := range ns.Groups {
 		switch {
 		case len(g.Cfg.Filter.Repos) > 0:
 			byRepo = append(byRepo, g)
 		case g.ByKind():
-			onlyByKind = append(onlyByKind, g)
+			x.onlyByKind = append(x.onlyByKind, g)
 		default:
 			x.unfiltered = append(x.unfiltered, g)
 		}
 	}
 	x.Repos = newPatternIndex(byRepo, func(g *Group) []string { return g.Cfg.Filter.Repos }, x.newAudience)
-	x.Kinds = NewKindIndex(onlyByKind)
+	x.Kinds = NewKindIndex(x.onlyByKind)
 	ns.Selection.index = x
 	return x
 }
@@ -109,6 +111,10 @@ func (x *filterIndex) newAudience(groups []*Group) *Audience {
 	if a.Kinds = NewKindIndex(byKind); len(a.ByRepo) > 0 {
 		a.ByCursor = slices.Concat(x.unfiltered, a.ByRepo)
 		sortGroups(a.ByCursor)
+	}
+	if a.All = a.ByCursor; len(byKind)+len(x.onlyByKind) > 0 {
+		a.All = slices.Concat(a.ByCursor, byKind, x.onlyByKind)
+		sortGroups(a.All)
 	}
 	return a
 }

@@ -21,3 +21,5 @@ func (st *Partition) LevelCombined() bool { return st.Cfg.FeatureLevel >= record
 func (st *Partition) LevelFinished() bool { return st.Cfg.FeatureLevel >= record.LevelFinished }
 
 func (st *Partition) LevelTenants() bool { return st.Cfg.FeatureLevel >= record.LevelTenants }
+
+func (st *Partition) LevelQueues() bool { return st.Cfg.FeatureLevel >= record.LevelQueues }

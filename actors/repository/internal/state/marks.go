@@ -128,13 +128,19 @@ func (st *Partition) ListNewest(r *Repo, priority record.Priority, low, high rec
 // ReposToWalk returns the next repositories that the group's current seek, purge or superseding pass has not finished. It returns fewer
 // than the given limit only at the end of the pass.
 func (st *Partition) ReposToWalk(g *Group, limit int) (names []string, err error) {
-	table := CloneKey(st.Keys.Table(record.TableRepo))
-	next := table
+	var from []byte
 	if w := g.Walk; w.At != "" {
-		if next = CloneKey(st.Keys.Repo(w.At)); w.Priority == record.Priorities {
-			next = append(next, 0)
+		if from = record.AppendRepo(nil, w.At); w.Priority == record.Priorities {
+			from = append(from, 0)
 		}
 	}
+	return st.ReposFrom(g, from, limit)
+}
+
+// ReposFrom lists the repositories that a group's patterns may include, up to the given limit. It starts at a name that is escaped as in keys.
+func (st *Partition) ReposFrom(g *Group, from []byte, limit int) (names []string, err error) {
+	table := CloneKey(st.Keys.Table(record.TableRepo))
+	next := slices.Concat(table, from)
 	for _, lower := range g.repoPrefixes(table) {
 		upper := storage.PrefixEnd(lower)
 		if len(lower) == len(table) {

@@ -90,6 +90,7 @@ const (
 	SkippedByDiscard   SkipCause = 3 // the packet's dead letter was discarded
 	SkippedByCancel    SkipCause = 4 // the packet was cancelled only in this group
 	SkippedBySuccessor SkipCause = 5 // queries report StateSuperseded instead
+	SkippedByExpiry    SkipCause = 6 // the group has record.ExpiryDelete
 )
 
 // String returns the cause's name in the API, or "" for 0.
@@ -103,6 +104,8 @@ func (c SkipCause) String() string {
 		return "discarded"
 	case SkippedByCancel:
 		return "cancelled"
+	case SkippedByExpiry:
+		return "expired"
 	}
 	return ""
 }

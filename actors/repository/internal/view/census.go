@@ -95,8 +95,8 @@ func (m *View) ScanRepos(s *RepoScan, limit int, visit func(*RepoLoad) error) er
 	for i := 0; i < len(page) && err == nil; i++ {
 		if ns := m.state.Namespace(namespace.Of(page[i].Name)); ns != nil { // otherwise it is being removed
 			page[i].HasGroups = len(ns.Groups) > 0
-			if page[i].NotBeforeMs <= m.state.LogTimeMs-int64(ns.Limits.RetentionMs)+record.Minute {
-				page[i].NotBeforeMs = 1 // the sweep has postponed its look at a packet that is leased or blocks a lane
+			if page[i].NotBeforeMs <= m.state.LogTimeMs-int64(ns.Limits.RetentionMs)+ns.MaxSweepDelayMs() {
+				page[i].NotBeforeMs = 1 // the sweep may have postponed its look at a packet that is leased, blocks a lane or is retained longer
 			}
 			err = visit(&page[i])
 		}

@@ -36,7 +36,7 @@ func (m *View) Withdrawn(repo []byte, seq record.Seq, now int64) (how, group str
 		return "deleted", "", nil
 	}
 	for _, g := range m.groupsIn(namespace.Of(repo)) {
-		if g.Walk == nil || !g.IsWalking() && g.Walk.SkippedUntilMs <= now {
+		if g.Walk == nil || !g.IsWalking() && g.Walk.SkippedUntilMs <= now || !g.TakesRepo(string(repo)) {
 			continue
 		}
 		if x, err := m.PacketStatus(g.Cfg.ID, repo, seq, now); err != nil || x.Skipped != 0 {

@@ -175,7 +175,7 @@ func (m *View) MaintenanceDue(now int64) (due MaintenanceDue, err error) {
 	due.KeptIn, due.DropKept = m.state.KeptDue(now)
 	due.Expire = first(record.TableDeadline, now)
 	for g := range m.state.BusyGroups() {
-		if g.Cfg.TimeToLiveMs == 0 || due.Expire {
+		if g.Cfg.TimeToLiveMs == 0 || due.Expire || m.state.IsEmpty(g) {
 			continue
 		}
 		list, e := m.state.LanesPastGroupTTL(g, now, 1)

@@ -1,0 +1,63 @@
+package repository
+
+import (
+	"github.com/waystation/waystation/actors/repository/internal/record"
+	"github.com/waystation/waystation/actors/repository/internal/state"
+)
+
+// A group with ExpiryDelete drops a packet whose time has ended, instead of making it a dead letter. Such a group's time
+// to live may also exceed the cluster's retention. Neither rule checks the feature level, because a build below
+// LevelQueues cannot read the setting.
+
+// dropIfExpired records a packet as skipped if it needs no dead letter, and reports whether it did so. The caller
+// advances the cursor. A packet that Config.RetentionBytes ends before its time always needs a dead letter.
+func (m *Machine) dropIfExpired(g *state.Group, r *state.Repo, priority Priority, x *record.Packet, reason Reason) (dropped bool, err error) {
+	if g.Cfg.OnExpiry != record.ExpiryDelete || reason != ReasonExpired && reason != ReasonRetention {
+		return false, nil
+	}
+	if reason == ReasonRetention {
+		l, err := m.state.CachedLane(g, r)
+		if err != nil || retainedUntilMs(g, l, priority, x) > m.state.LogTimeMs {
+			return false, err
+		}
+	}
+	m.storeSkipped(g, r, x, state.SkippedByExpiry)
+	res := &m.eff.Results
+	res.Dropped = addCount(res.Dropped, g.Cfg.ID, 1)
+	res.withdrawnKeys = append(res.withdrawnKeys, state.CloneKey(m.state.Keys.Dead(g.Cfg.ID, r.ID, x.Info.Seq))) // the cursor may stay below the packet
+	return true, nil
+}
+
+// retainedUntilMs returns the log time at which a packet's retention ends for one group. A redrive restarts the
+// retention, and cancels the time to live.
+func retainedUntilMs(g *state.Group, l *state.Lane, priority Priority, x *record.Packet) int64 {
+	retentionMs := int64(g.Namespace.Limits.RetentionMs)
+	if atMs, ok := l.RedrivenInPlaceAt(priority, x.Info.Seq); ok {
+		return atMs + retentionMs
+	}
+	if x.RedriveOf != 0 || !g.ExtendsRetention() {
+		return x.AcceptedMs + retentionMs
+	}
+	return max(x.AcceptedMs+retentionMs, g.TTLStartMs(x.AcceptedMs, &x.Info)+int64(g.Cfg.TimeToLiveMs))
+}
+
+// extendedRetentionMs returns for how long the sweep must leave a packet alone, because the packet waits in a group with
+// a longer time to live. Until then the packet also stays in the other groups.
+func (m *Machine) extendedRetentionMs(r *state.Repo, priority Priority, x *record.Packet) (forMs int64, err error) {
+	if m.state.OverRetentionBytes() {
+		return 0, nil
+	}
+	for _, g := range m.state.GroupsOf(r) {
+		if !g.ExtendsRetention() {
+			continue
+		}
+		l, waits, err := m.state.LoadLaneAndWaits(g, r, priority, x.Info.Seq)
+		if err != nil {
+			return 0, err
+		}
+		if waits {
+			forMs = max(forMs, retainedUntilMs(g, l, priority, x)-m.state.LogTimeMs)
+		}
+	}
+	return min(forMs, m.state.NamespaceOf(r).MaxSweepDelayMs()), nil
+}
