@@ -22,7 +22,8 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		variant:"d" variant_share:10 variant_match:"e" variant_max_failures:11 repos:"f" kinds:"g" paused:true
 		newest_by:"h" debounce{seconds:12} debounce_max{seconds:13} stop_superseded:true budget:14 max_in_flight:15 rate_period{seconds:16}
 		budget_period{seconds:17} fair_by:"i" tenant_weight{key:"m" value:18} tenant_max_in_flight{key:"n" value:"1"}
-		tenant_rate_limit{key:"o" value:"2"} tenant_budget{key:"p" value:"3"} more_rate_limits:"q" more_budgets:"r" limit:"s"`
+		tenant_rate_limit{key:"o" value:"2"} tenant_budget{key:"p" value:"3"} more_rate_limits:"q" more_budgets:"r" limit:"s"
+		on_expiry:"t" late_done:true labels{key:"u" value:"v"}`
 	seconds := func(n int) *time.Duration { return new(time.Duration(n) * time.Second) }
 	settings := GroupSettings{
 		new("a"), new(1), seconds(2), seconds(3), seconds(4), new(5), new("b"), seconds(0), new("c"), new(0), new(6), new(7), seconds(8),
@@ -38,6 +39,8 @@ func TestGroupSettingsKeepEveryField(t *testing.T) {
 		map[string]string{"o": "2"},
 		map[string]string{"p": "3"},
 		new("q"), new("r"), new("s"),
+		new("t"), new(true),
+		map[string]string{"u": "v"},
 	}
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		s.atLevel(wire.LevelCostly, wire.LevelCostly)

@@ -19,7 +19,7 @@ type GroupSettings struct {
 	// Start selects the group's first packets: "earliest", "latest", or a time in RFC 3339. It
 	// cannot be changed later.
 	Start *string
-	// MaxAttempts is the number of failures after which a packet becomes a dead letter: 1 to 1,000.
+	// MaxAttempts is the number of failures after which a packet becomes a dead letter: 1 to 1,000, or 0 for no limit.
 	MaxAttempts *int
 	// BackoffBase is the delay after the first failure. The delay doubles with each further
 	// failure, up to BackoffMax. Both are 1 ms to 24 h.
@@ -92,6 +92,14 @@ type GroupSettings struct {
 	MoreRateLimits, MoreBudgets *string
 	// Limit names a shared limit (see [Client.CreateSharedLimit]) that applies in addition; empty for none.
 	Limit *string
+	// OnExpiry says what happens to a packet whose time to live or retention ends: "dead" makes it a dead letter, and
+	// "delete" drops it. With "delete", TimeToLive may exceed the cluster's retention, but not a namespace's own retention.
+	OnExpiry *string
+	// If LateDone is true, a packet can be settled as done even after its lease has ended.
+	LateDone *bool
+	// Labels are notes that the relay stores and does not interpret: at most 128, with 64 KiB together. The value ""
+	// removes a label. Labels that are not in the map stay unchanged.
+	Labels map[string]string
 }
 
 func (s *GroupSettings) proto() *waystationv1.GroupSettings {
@@ -107,6 +115,7 @@ func (s *GroupSettings) proto() *waystationv1.GroupSettings {
 		FairBy: s.FairBy, TenantWeight: map[string]uint32{},
 		TenantMaxInFlight: s.TenantMaxInFlight, TenantRateLimit: s.TenantRateLimit, TenantBudget: s.TenantBudget,
 		MoreRateLimits: s.MoreRateLimits, MoreBudgets: s.MoreBudgets, Limit: s.Limit,
+		OnExpiry: s.OnExpiry, LateDone: s.LateDone, Labels: s.Labels,
 	}
 	for tenant, weight := range s.TenantWeight {
 		out.TenantWeight[tenant] = *numberOf(&weight)
@@ -133,6 +142,7 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 		FairBy: s.FairBy, TenantWeight: map[string]int{},
 		TenantMaxInFlight: s.TenantMaxInFlight, TenantRateLimit: s.TenantRateLimit, TenantBudget: s.TenantBudget,
 		MoreRateLimits: s.MoreRateLimits, MoreBudgets: s.MoreBudgets, Limit: s.Limit,
+		OnExpiry: s.OnExpiry, LateDone: s.LateDone, Labels: s.Labels,
 	}
 	for tenant, weight := range s.TenantWeight {
 		out.TenantWeight[tenant] = int(weight)
@@ -143,12 +153,15 @@ func settingsFrom(s *waystationv1.GroupSettings) GroupSettings {
 	return out
 }
 
-// checkKnown returns an error if an older node has ignored the filter, the pause or the tenants in s. answer is the
-// node's view of the group. Nodes that know these settings always report Paused and FairBy.
+// checkKnown returns an error if an older node has ignored one of the newer settings in s. answer is the
+// node's view of the group. Nodes that know these settings always report Paused, FairBy and OnExpiry.
 func (s *GroupSettings) checkKnown(answer *waystationv1.GroupSettings) error {
 	tenants := isSet(s.FairBy) || len(s.TenantWeight)+len(s.TenantMaxInFlight)+len(s.TenantRateLimit)+len(s.TenantBudget) > 0
 	if (tenants || isSet(s.Limit) || isSet(s.MoreRateLimits) || isSet(s.MoreBudgets)) && answer != nil && answer.FairBy == nil {
 		return errors.New("the node runs a version that ignores tenants, shared limits and further windows, and has applied only the other settings: update all nodes")
+	}
+	if (isSet(s.OnExpiry) || isSet(s.LateDone) || len(s.Labels) > 0) && answer != nil && answer.OnExpiry == nil {
+		return errors.New("the node runs a version that ignores OnExpiry, LateDone and Labels, and has applied only the other settings: update all nodes")
 	}
 	needed := len(s.Repos)+len(s.Kinds) > 0 || s.Paused != nil && *s.Paused
 	if !needed || answer == nil || answer.Paused != nil {

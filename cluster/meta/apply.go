@@ -179,11 +179,15 @@ func (c *DropGroup) apply(v *View, at ApplyContext) ApplyEffects {
 }
 
 func createGroup(v *View, name string, settings []byte, at ApplyContext) ApplyEffects {
+	limit := MaxGroups
+	if v.Cluster.FeatureLevel >= FeatureQueues {
+		limit = MaxQueueGroups
+	}
 	switch err := cmp.Or(v.checkNamespace(name), v.CheckGroupLimit(name)); {
 	case err != nil:
 		return refused(v, err)
-	case len(v.groupPositions(namespace.Of(name))) >= MaxGroups:
-		return refused(v, fmt.Errorf("%w groups: %d in one namespace", ErrTooMany, MaxGroups))
+	case len(v.groupPositions(namespace.Of(name))) >= limit:
+		return refused(v, fmt.Errorf("%w groups: %d in one namespace", ErrTooMany, limit))
 	case len(v.Groups) >= MaxClusterGroups:
 		return refused(v, fmt.Errorf("%w groups: %d in all namespaces together", ErrTooMany, MaxClusterGroups))
 	}

@@ -136,11 +136,14 @@ func (c *Calls) EnsureGroup(ctx context.Context, name string, settings []byte) (
 // that has this version. It returns ErrGroupExists, ErrNoGroup or ErrGroupChanged if the
 // precondition fails. It copies settings.
 func (c *Calls) SetGroup(ctx context.Context, name string, version uint32, settings []byte) (ConsumerGroup, error) {
-	r, err := c.call(ctx, "set group", &SetGroup{Name: name, Version: version, Settings: settings}, func(v *View, r *Result) bool {
-		have, _ := v.Group(name)
-		return have.ID == r.Group.ID && have.Version >= r.Group.Version || v.GroupDeleted(r.Group.ID)
-	})
+	r, err := c.call(ctx, "set group", &SetGroup{Name: name, Version: version, Settings: settings}, showsGroup)
 	return r.Group, err
+}
+
+// showsGroup reports whether v is at least as new as the consumer group in r.
+func showsGroup(v *View, r *Result) bool {
+	have, ok := v.GroupByID(r.Group.ID)
+	return ok && have.Version >= r.Group.Version && have.Relabels >= r.Group.Relabels || v.GroupDeleted(r.Group.ID)
 }
 
 // DropGroup deletes the consumer group with this id. It returns ErrNoGroup if the id was never

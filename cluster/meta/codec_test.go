@@ -93,5 +93,5 @@ func TestStateDoesNotShareTheCallersSlices(t *testing.T) {
 	clear(settings)
 	clear(voters)
 	clear(body)
-	testkit.Prints(t, "groups, voters, command", "[{1 a 1 [1]} {2 b 2 [1]}] [2] &{c [1]} <nil>", r.view.Groups, r.view.Placements[1].Voters, decoded, errors.Join(reported, err))
+	testkit.Prints(t, "groups, voters, command", "[{1 a 1 [1] [] 0} {2 b 2 [1] [] 0}] [2] &{c [1]} <nil>", r.view.Groups, r.view.Placements[1].Voters, decoded, errors.Join(reported, err))
 }

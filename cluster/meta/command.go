@@ -83,9 +83,10 @@ type RaiseFeature struct{ Level uint32 }
 const MaxPartitions = 4096
 
 // MaxGroups is how many consumer groups a namespace may have, and MaxClusterGroups how many all
-// namespaces may have together.
+// namespaces may have together. From FeatureQueues on, a namespace may have MaxQueueGroups.
 const (
 	MaxGroups        = 1024
+	MaxQueueGroups   = 10_000
 	MaxClusterGroups = 65_536
 )
 
@@ -163,6 +164,8 @@ func commandDecoders() map[uint8]func(d *decoder) Command {
 		kindReplicaGone:     readReplicaGone,
 		kindReplaceReplica:  readReplaceReplica,
 		kindRaiseFeature:    func(d *decoder) Command { return &RaiseFeature{Level: d.Uint32()} },
+
+		kindLabelGroup: readLabelGroup,
 
 		kindCreateNamespace: readCreateNamespace,
 		kindSetNamespace:    readSetNamespace,

@@ -65,7 +65,8 @@
 //	                         2 voter), preferred leader u8, state u8 (1 wanted,
 //	                         2 leaving, 3 broken, 4 erased, 5 retired)
 //	    5  producer name     epoch u64
-//	    6  group id u32      group: name, version u32, settings
+//	    6  group id u32      group: name, version u32, settings; only if it has
+//	                         had labels: relabels u32, labels as in command 38
 //	    7  raft group u32    placement: version u64, and of the last report: term
 //	                         u64, version u64, matches map u8, voters; for the
 //	                         child of a split: first voters, first learners
@@ -129,6 +130,7 @@
 //	  23  append audit    node id 16, batch u64, count u8, each: queue, data
 //	  24  set doubling    the old doubling, the new one
 //	  25  split           partition u16
+//	  38  label group     as 12, then count u16, each: name, value with a length u32
 //
 // An unknown kind or version stops the replica; the entry is never skipped. The settings of a consumer group or
 // namespace are opaque here: package actors/repository defines their encoding. A [Result] is encoded only to answer a

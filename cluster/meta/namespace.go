@@ -137,6 +137,9 @@ func namespaceRecord(n Namespace) Record {
 
 func parseNamespace(k, b []byte) (Namespace, error) {
 	g, err := parseGroup(k, b)
+	if g.wasLabelled() {
+		err = errMalformed
+	}
 	return Namespace{ID: namespace.ID(g.ID), Name: g.Name, Version: g.Version, Settings: g.Settings}, err
 }
 

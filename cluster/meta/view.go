@@ -48,6 +48,9 @@ type ConsumerGroup struct {
 	Name     string
 	Version  uint32
 	Settings []byte
+	// Labels is sorted by name. Relabels counts the changes to the labels that did not also raise Version.
+	Labels   []Label
+	Relabels uint32
 }
 
 // View is meta's state at one moment, without the producers and the audit. It is immutable

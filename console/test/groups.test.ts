@@ -140,7 +140,7 @@ test("the form sets and removes every kind of setting, and its command does the 
     Name: pasted,
     Start: "-1d2h",
     Repos: "form/*, !form/x",
-    "Max attempts": "0",
+    "Max attempts": "1001",
     "Rate limit": "50/min",
     Budget: "40k/min",
     "Max in flight": "1,000",

@@ -1,5 +1,5 @@
 import { sentence } from "../lib/format";
-import { textOf, type Setting, type Texts } from "../lib/settings";
+import { hasLines, textOf, type Setting, type Texts } from "../lib/settings";
 import { CheckField, SelectField, TextField } from "./Fields";
 import { Text } from "./Text";
 
@@ -22,7 +22,7 @@ export function SettingsFields({ settings, answer, texts, onChange }: Props) {
         if (setting.kind === "boolean")
           return <CheckField {...field} value={field.value === "true"} onChange={(on) => set(on ? "true" : "")} />;
         if (setting.choices) return <SelectField {...field} options={before ? setting.choices : [["", "default"], ...setting.choices]} />;
-        if (setting.default_key) return <TextField {...field} rows={3} hint={`${field.hint} Write one entry on each line.`} />;
+        if (hasLines(setting)) return <TextField {...field} rows={3} hint={`${field.hint} Write one entry on each line.`} />;
         return <TextField {...field} />;
       })}
     </div>
@@ -35,7 +35,7 @@ export function SettingValue({ setting, answer, none = "–" }: { setting: Setti
   if (!text) return <span class="muted">{none}</span>;
   return (
     <>
-      {(setting.default_key ? text.split("\n") : [text]).map((line) => (
+      {(hasLines(setting) ? text.split("\n") : [text]).map((line) => (
         <div>
           <Text mono>{line}</Text>
         </div>

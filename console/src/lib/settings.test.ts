@@ -45,3 +45,9 @@ test("a mistake in tenants' limits neither drops a window nor invents a tenant",
   assert.deepEqual(sent("2,b=5"), { "*": "2,b=5" });
   assert.deepEqual(sent('"\\q"=5'), { "*": '"\\q"=5' });
 });
+
+test("an edit of labels changes only the edited ones, whatever the others contain", () => {
+  const group = { labels: { policy: '{"a":1,"b":"c=d"}', note: "two\nlines", gone: "1h0m0s" } };
+  const text = textOf(named("labels"), group).replace("gone=1h0m0s", 'team=a,b=c\nquoted=" x "');
+  assert.deepEqual(changesOf(groupSettings, group, { labels: text }, 0).body, { labels: { gone: "", team: "a,b=c", quoted: " x " } });
+});

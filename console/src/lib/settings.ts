@@ -29,6 +29,8 @@ export type Texts = Record<string, string>;
 /** Replaces the help texts that only make sense on the command line. */
 const formHelp: Record<string, string> = {
   limit: "also keep to the shared limit with this name, together with its other groups",
+  on_expiry: "what happens to a packet that expires: it becomes a dead letter, or the group deletes it",
+  labels: "notes about the group, as NAME=TEXT",
   tenant_max_in_flight:
     "let the workers hold at most this many packets of a tenant: *=2 is for each tenant, and acme=10 is an exception; 0: no limit",
   tenant_rate_limit:
@@ -65,6 +67,15 @@ function linesOf(entries: Record<string, string>, defaultKey: string): string {
     .join("\n");
 }
 
+/** Reports whether a setting's text has one entry on each line. */
+export const hasLines = ({ name, default_key }: Setting) => Boolean(default_key) || name === "labels";
+
+/** Writes one NAME=TEXT on each line. A text that `labelsOf` could misread is quoted as in JSON. */
+function labelLines(labels: Record<string, string>): string {
+  const quoted = Object.entries(labels).map(([name, text]) => [name, /^["\s]|\s$|[\r\n]/.test(text) ? JSON.stringify(text) : text] as const);
+  return linesOf(Object.fromEntries(quoted), "");
+}
+
 /** Reads a setting's value from the node's answer, and returns it as text. Returns "" if the setting has no value. */
 export function textOf({ name, kind, period, more = "", default_key }: Setting, answer: object): string {
   const values = answer as Record<string, string | undefined>;
@@ -73,6 +84,7 @@ export function textOf({ name, kind, period, more = "", default_key }: Setting, 
   if (name === "variant") return `${values.variant!}=${values.variant_share ?? "0%"}`;
   // The text must have all windows, because a request that sets a rate replaces all of them.
   if (period) return [`${values[name]!}/${shortPeriod(values[period])}`, values[more]].filter(Boolean).join(",");
+  if (name === "labels") return labelLines(value as Record<string, string>);
   if (default_key) return linesOf(value as Record<string, string>, default_key);
   if (kind === "go-duration") return shortDuration(values[name]!);
   if (kind === "object")
@@ -125,6 +137,18 @@ function entriesOf(text: string, defaultKey: string): Map<string, string> {
   return entries;
 }
 
+/** Reads what `labelLines` wrote. A line without a name gets the empty name, which the node refuses. */
+function labelsOf(text: string): Map<string, string> {
+  const unquote = (value: string) => {
+    try {
+      return value.startsWith('"') ? (JSON.parse(value) as string) : value;
+    } catch {
+      return value;
+    }
+  };
+  return new Map([...entriesOf(text, "")].map(([name, value]) => [name, unquote(value)]));
+}
+
 /** Returns the entries of a map that an edit has changed. A removed entry gets the value `zero`. */
 function changedPairs(old: Map<string, string>, now: Map<string, string>, zero: string): [string, string][] {
   const removed = [...old.keys()].filter((key) => !now.has(key)).map((key): [string, string] => [key, zero]);
@@ -145,8 +169,9 @@ export function changesOf(settings: Setting[], answer: object, texts: Texts, now
     else if (kind === "array") body[name] = list(text);
     else if (kind === "object") {
       const numeric = setting.values === "integer";
-      const pairs = default_key
-        ? changedPairs(entriesOf(before, default_key), entriesOf(text, default_key), "")
+      const entries = (lines: string) => (default_key ? entriesOf(lines, default_key) : labelsOf(lines));
+      const pairs = hasLines(setting)
+        ? changedPairs(entries(before), entries(text), "")
         : changedPairs(pairsOf(before), pairsOf(text), numeric ? "0" : "0s");
       body[name] = Object.fromEntries(pairs.map(([key, value]) => [key, numeric && /^\d+$/.test(value) ? Number(value) : value]));
       flags[flag] = pairs.map((pair) => pair.join("="));

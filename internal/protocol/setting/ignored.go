@@ -15,10 +15,17 @@ func Ignored(given, answer proto.Message) (s Setting, ok bool) {
 	for _, s := range Listed(given) {
 		switch {
 		case s.GetFeatureLevel() < levelAlwaysAnswered, s.IsZero(given), answer.ProtoReflect().Has(s.Field):
+		case s.Name() == "labels" && knowsLabels(answer):
 		case s.Type == Duration && s.IsPartOfRate(given) && AsDuration(s.In(given)).AsDuration() == time.Second: // an older node uses a period of one second anyway
 		default:
 			return s, true
 		}
 	}
 	return s, false
+}
+
+// knowsLabels looks at another setting of the same feature level, because the answer has no labels once the last one is removed.
+func knowsLabels(answer proto.Message) bool {
+	s, ok := Find(answer, "on_expiry")
+	return ok && answer.ProtoReflect().Has(s.Field)
 }

@@ -179,9 +179,16 @@ func (s Setting) Format(v protoreflect.Value) string {
 	return v.String()
 }
 
-// IsZero reports whether the setting's value in m is absent, 0 or empty.
+// IsZero reports whether the setting's value in m is absent, 0 or empty. The first of several choices counts as 0.
 func (s Setting) IsZero(m proto.Message) bool {
-	return !m.ProtoReflect().Has(s.Field) || !s.Field.IsList() && !s.Field.IsMap() && s.Format(s.In(m)) == ""
+	if !m.ProtoReflect().Has(s.Field) {
+		return true
+	}
+	if s.Field.IsList() || s.Field.IsMap() {
+		return false
+	}
+	text := s.Format(s.In(m))
+	return text == "" || s.Choice(text) == 0
 }
 
 // amount converts a value to a number that can be compared with the limits. A negative duration becomes a number above every limit.

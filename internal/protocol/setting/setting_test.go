@@ -39,7 +39,7 @@ func TestEverySettingIsDescribed(t *testing.T) {
 func TestCheck(t *testing.T) {
 	for text, want := range map[string]string{
 		`max_attempts:1000 order_policy:"PARK" strategy:"" time_to_live{} kind_result_ttl{key:"k" value{}}`: ": ",
-		`max_attempts:0`:            "max_attempts: must be 1 to 1000",
+		`max_attempts:1001`:         "max_attempts: must be 1 to 1000, or 0 for no limit",
 		`lease{seconds:-30}`:        "lease: must be 1s to 1h0m0s",
 		`lease{seconds:9 nanos:-1}`: "lease: must be 1s to 1h0m0s",
 		`order_policy:"x"`:          "order_policy: must be skip, block or park",

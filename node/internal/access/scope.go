@@ -94,6 +94,15 @@ func (c *Caller) CheckGroup(group string) error {
 	return nil
 }
 
+// CheckReachesGroup refuses a call about a group, unless the caller reaches a repository that matches the group's patterns.
+func (c *Caller) CheckReachesGroup(group string, repos []string) error {
+	if !c.LimitsRepos() || repository.PatternsOverlap(c.key.repos.Repos, repos) {
+		return nil
+	}
+	return c.deny(denied(reasonGroup, "group", "the key %s reaches only %.200s, and the group %.80q takes none of these repositories",
+		c.key.Name, strings.Join(c.key.repos.Repos, ", "), group))
+}
+
 // CheckCluster refuses a call that concerns the whole cluster, unless the caller's key does. The call's audit
 // record then belongs to the cluster.
 func (c *Caller) CheckCluster() error {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/waystation/waystation/actors/delivery"
@@ -42,13 +43,15 @@ func (a *Admin) checkGroup(name string, s *waystationv1.GroupSettings) (*waystat
 		return nil, err
 	}
 	cfg := defaultGroupConfig(&a.Settings.Seed, name)
-	if err := applyGroupSettings(&cfg, s, true); err != nil {
+	changes, err := labelChanges(nil, s)
+	if err := cmp.Or(applyGroupSettings(&cfg, s, true), err); err != nil {
 		return nil, err
 	}
 	if s.GetLimit() != "" { // the limit need not exist yet
 		cfg.Shared = &repository.SharedLimit{Name: s.GetLimit()}
 	}
-	g, err := groupToProto(meta.ConsumerGroup{Name: name, Settings: cfg.Append(nil)})
+	labels, _ := meta.MergeLabels(nil, changes)
+	g, err := groupToProto(meta.ConsumerGroup{Name: name, Settings: cfg.Append(nil), Labels: labels})
 	return g.GetSettings(), err
 }
 

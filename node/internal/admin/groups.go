@@ -26,6 +26,7 @@ type Groups struct {
 
 	creating    access.KeyedMutex[string] // locks a group's name while a worker creates the group
 	active      sync.Map                  // stored name to *repository.GroupConfig; written under mu
+	protos      sync.Map                  // id to *waystationv1.Group: see cachedProto
 	mu          sync.Mutex
 	activeSince map[uint32]time.Time // by id: when the group became active on this node
 	deletions   uint32               // meta.View.Deletions when the deleted groups were last deactivated
@@ -120,11 +121,11 @@ func (g *Groups) createOnDemand(ctx context.Context, name string) (repository.Gr
 	if _, err := g.admin.views.toFind(ctx, listsGroup(name)); err != nil { // catch up with meta, because the group may already exist
 		return repository.GroupConfig{}, err
 	}
-	if err := g.checkLimit(ctx, name); err != nil {
+	settings := defaultGroupConfig(&g.Settings.Seed, name)
+	if err := g.checkLimit(ctx, &settings); err != nil {
 		return repository.GroupConfig{}, err
 	}
 	g.logNewGroup(name)
-	settings := defaultGroupConfig(&g.Settings.Seed, name)
 	record, err := g.Calls.EnsureGroup(ctx, name, settings.Append(nil))
 	if err != nil {
 		return repository.GroupConfig{}, groupRefusal(err)

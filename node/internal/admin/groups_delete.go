@@ -45,6 +45,7 @@ func (g *Groups) deactivate(id uint32, name string) {
 	_, wasActive := g.activeSince[id]
 	delete(g.activeSince, id)
 	g.mu.Unlock()
+	g.protos.Delete(id)
 	successor, ok := g.Meta.View().Group(name)
 	g.admin.delivery.ForgetGroup(repository.GroupID(id), ok && successor.ID != id)
 	if wasActive { // both the request and reconcile arrive here

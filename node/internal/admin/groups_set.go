@@ -34,10 +34,11 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 		return nil, err
 	}
 	cfg := defaultGroupConfig(&g.Settings.Seed, name)
-	if err := cmp.Or(api.CheckNewFilter(s), applyGroupSettings(&cfg, s, true)); err != nil {
+	labels, err := labelChanges(nil, s)
+	if err := cmp.Or(api.CheckNewFilter(s), applyGroupSettings(&cfg, s, true), err); err != nil {
 		return nil, err
 	}
-	if err := g.checkLimit(ctx, name); err != nil {
+	if err := g.checkLimit(ctx, &cfg); err != nil {
 		return nil, err
 	}
 	if err := a.useSharedLimit(ctx, &cfg, s); err != nil {
@@ -52,7 +53,7 @@ func (a *Admin) CreateGroup(ctx context.Context, q *waystationv1.CreateGroupRequ
 	if err := g.requireFeatureLevel(ctx, &cfg); err != nil {
 		return nil, err
 	}
-	created, err := g.save(ctx, name, 0, &cfg)
+	created, err := g.save(ctx, name, 0, &cfg, labels...)
 	return &waystationv1.CreateGroupResponse{Group: created}, err
 }
 
@@ -67,6 +68,13 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 		record, err := g.find(ctx, name, a.views.newestToFind)
 		if err != nil {
 			return nil, err
+		}
+		labels, err := labelChanges(record.Labels, q.GetSettings())
+		if err != nil {
+			return nil, err
+		}
+		if len(labels) > 0 && proto.Equal(q.GetSettings(), &waystationv1.GroupSettings{Labels: q.GetSettings().GetLabels()}) {
+			return g.relabel(ctx, name, labels)
 		}
 		cfg, err := decodeGroup(record)
 		if err != nil {
@@ -85,7 +93,7 @@ func (a *Admin) UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequ
 		if err := g.requireFeatureLevel(ctx, &cfg); err != nil {
 			return nil, err
 		}
-		out, err := g.save(ctx, name, record.Version, &cfg)
+		out, err := g.save(ctx, name, record.Version, &cfg, labels...)
 		if !errors.Is(err, meta.ErrGroupChanged) {
 			return &waystationv1.UpdateGroupResponse{Group: out, Resumed: resumed}, err
 		}
@@ -100,10 +108,10 @@ var (
 	refusalGroupExists = refuse.Invalid("group", "there is one of this name: change it with `group set`")
 )
 
-func (g *Groups) save(ctx context.Context, name string, version uint32, cfg *repository.GroupConfig) (*waystationv1.Group, error) {
-	record, err := g.Calls.SetGroup(ctx, name, version, cfg.Append(nil))
+func (g *Groups) save(ctx context.Context, name string, version uint32, cfg *repository.GroupConfig, labels ...meta.Label) (*waystationv1.Group, error) {
+	record, err := g.setInMeta(ctx, name, version, cfg.Append(nil), labels)
 	if err != nil {
-		return nil, groupRefusal(err)
+		return nil, err
 	}
 	if _, err := g.activate(ctx, record); err != nil {
 		return nil, err
@@ -113,12 +121,31 @@ func (g *Groups) save(ctx context.Context, name string, version uint32, cfg *rep
 
 // checkLimit refuses a new group in a namespace that is at its limit. Meta decides that too; this check keeps
 // most such attempts out of its log.
-func (g *Groups) checkLimit(ctx context.Context, name string) error {
-	v, err := g.admin.views.toFind(ctx, func(v *meta.View) bool { return v.CheckGroupLimit(name) == nil })
+func (g *Groups) checkLimit(ctx context.Context, c *repository.GroupConfig) error {
+	check := func(v *meta.View) error { return cmp.Or(v.CheckGroupLimit(c.Name), g.checkUnfilteredLimit(v, c)) }
+	v, err := g.admin.views.toFind(ctx, func(v *meta.View) bool { return check(v) == nil })
 	if err != nil {
 		return err
 	}
-	return groupRefusal(v.CheckGroupLimit(name))
+	return groupRefusal(check(v))
+}
+
+// checkUnfilteredLimit limits a namespace's groups that take all repositories, because each of them adds work to every
+// packet. Meta cannot check this, because it does not read settings. So concurrent requests may exceed the limit slightly.
+func (g *Groups) checkUnfilteredLimit(v *meta.View, c *repository.GroupConfig) error {
+	if _, exists := v.Group(c.Name); exists || len(c.Filter.Repos) > 0 || len(v.Groups) < meta.MaxGroups {
+		return nil
+	}
+	n := 0
+	for x := range g.allActive {
+		if len(x.Filter.Repos) == 0 && namespace.Of(x.Name) == namespace.Of(c.Name) && !v.GroupDeleted(uint32(x.ID)) {
+			n++
+		}
+	}
+	if n >= meta.MaxGroups {
+		return fmt.Errorf("%w groups: %d in one namespace that take all repositories", meta.ErrTooMany, meta.MaxGroups)
+	}
+	return nil
 }
 
 // groupRefusal converts meta's errors about a group to refusals. It returns other errors, and nil, unchanged.
@@ -136,28 +163,14 @@ func groupRefusal(err error) error {
 	return err
 }
 
-// Groups implements api.Cluster.
-func (a *Admin) Groups(ctx context.Context) ([]*waystationv1.Group, error) {
-	if !a.CaughtUp() {
-		return nil, refusalCatchingUp
-	}
-	var out []*waystationv1.Group
-	for _, record := range a.Meta.View().GroupsIn(namespace.FromContext(ctx).ID) {
-		x, err := groupToProto(record)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, x)
-	}
-	return out, nil
-}
-
 func groupToProto(record meta.ConsumerGroup) (*waystationv1.Group, error) {
 	c, err := decodeGroup(record)
 	if err != nil {
 		return nil, err
 	}
-	return &waystationv1.Group{Name: namespace.Plain(c.Name), Version: record.Version, Settings: groupSettingsOf(&c)}, nil
+	s := groupSettingsOf(&c)
+	s.Labels = labelsToProto(record.Labels)
+	return &waystationv1.Group{Name: namespace.Plain(c.Name), Version: publicVersion(record), Settings: s}, nil
 }
 
 func groupSettingsOf(c *repository.GroupConfig) *waystationv1.GroupSettings {
@@ -186,6 +199,11 @@ func msToProto(ms uint64) *durationpb.Duration {
 // requireFeatureLevel raises the cluster's feature level to the one that the settings need. This
 // keeps out nodes of older builds, whose partitions would stop at such settings.
 func (g *Groups) requireFeatureLevel(ctx context.Context, c *repository.GroupConfig) error {
+	if c.MaxAttempts == 0 {
+		if err := g.admin.requireLevel(ctx, meta.FeatureQueues, "a group with unlimited attempts"); err != nil {
+			return err
+		}
+	}
 	values := groupSettingsOf(c)
 	for _, s := range setting.Listed(values) {
 		if s.GetFeatureLevel() == 0 || s.IsZero(values) {

@@ -28,7 +28,7 @@ func TestGroupSettingBounds(t *testing.T) {
 		testkit.Equal(t, fields, refusedField(applyGroupSettings(&c, settingsOf(t, fields), true)), field)
 	}
 	for field, r := range map[string][2]int{
-		"max_attempts": {1, 1000}, "max_batch": {1, 1024}, "rate_limit": {0, 1e6}, "worker_rate": {0, 1e6}, "worker_rate_min": {0, 1e6},
+		"max_attempts": {0, 1000}, "max_batch": {1, 1024}, "rate_limit": {0, 1e6}, "worker_rate": {0, 1e6}, "worker_rate_min": {0, 1e6},
 		"variant_share": {0, 1e4}, "variant_max_failures": {0, 1e4},
 	} {
 		for _, n := range []int{0, 1, r[1], r[1] + 1} {
@@ -68,7 +68,7 @@ func TestGroupSettingBounds(t *testing.T) {
 		`"variant":"stable"`: "variant", `"variant":"","variant_match":"a=b"`: "variant", `"variant":"","variant_max_failures":1`: "variant",
 		`"variant_match":"a"`: "variant_match", `"variant_match":""`: "", `"kind_result_ttl":{"":"1s"}`: "kind_result_ttl",
 		`"start":"1970-01-01T00:00:00Z"`: "", `"start":"1969-12-31T23:59:59.999Z"`: "start", `"order_policy":"PARK","strategy":"Sticky"`: "",
-		`"order_policy":"x"`: "order_policy", `"strategy":"x"`: "strategy", `"max_attempts":0,"max_batch":0`: "max_attempts",
+		`"order_policy":"x"`: "order_policy", `"strategy":"x"`: "strategy", `"max_attempts":1001,"max_batch":0`: "max_attempts",
 	} {
 		check(fields, field, false)
 	}
@@ -91,7 +91,8 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 		"kind_result_ttl":{"k":"21s","l":"22s"},"variant":"v","variant_share":31,"variant_match":"a=b","variant_max_failures":33,"variant_stopped":"why",
 		"repos":["a/*","!a/x"],"kinds":["k"],"paused":true,"newest_by":"meta:b","debounce":"1s","debounce_max":"2s","stop_superseded":true,
 		"rate_period":"2s","budget":55,"budget_period":"56s","max_in_flight":57,"fair_by":"owner","tenant_weight":{"a":61,"b":62},
-		"tenant_max_in_flight":{"*":"2"},"tenant_rate_limit":{"*":"3/m,4/h","a":"0"},"tenant_budget":{"b":"5/s"},"more_rate_limits":"200/m,300/d","more_budgets":"66/h","limit":"l"`)
+		"tenant_max_in_flight":{"*":"2"},"tenant_rate_limit":{"*":"3/m,4/h","a":"0"},"tenant_budget":{"b":"5/s"},"more_rate_limits":"200/m,300/d","more_budgets":"66/h","limit":"l",
+		"on_expiry":"delete","late_done":true,"labels":{"a":"b"}`)
 	fields := want.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		testkit.Equal(t, "the test sets "+fields.Get(i).TextName(), want.ProtoReflect().Has(fields.Get(i)), true)
@@ -100,7 +101,8 @@ func TestEveryGroupSettingComesBack(t *testing.T) {
 	testkit.NoError(t, applyGroupSettings(&c, want, true))
 	c.Variant.Stopped, c.Shared = "why", &repository.SharedLimit{Name: "l"}
 	testkit.NoError(t, applyGroupSettings(&c, settingsOf(t, `"start":"2020-01-02T03:04:05.005000001Z"`), false)) // rounds up to the same start
-	got, err := groupToProto(meta.ConsumerGroup{ID: 3, Name: "g", Version: 4, Settings: c.Append(nil)})
+	labels := testkit.Must(labelChanges(nil, want))
+	got, err := groupToProto(meta.ConsumerGroup{ID: 3, Name: "g", Version: 4, Settings: c.Append(nil), Labels: labels})
 	testkit.NoError(t, err)
 	testkit.Equal(t, "group", got, &waystationv1.Group{Name: "g", Version: 4, Settings: want})
 	testkit.Equal(t, "another start", refusedField(applyGroupSettings(&c, settingsOf(t, `"start":"2021-01-01T00:00:00Z"`), false)), "start")

@@ -76,6 +76,25 @@ func (c *Calls) VisibleGroup(ctx context.Context, name string, withCounts bool) 
 	return c.groupNamed(ctx, name)
 }
 
+// ResolveGroup returns a group's settings to a caller that may see the group, or may publish a packet that the group takes.
+func (c *Calls) ResolveGroup(ctx context.Context, q *waystationv1.ResolveGroupRequest) (*waystationv1.ResolveGroupResponse, error) {
+	caller := access.FromContext(ctx)
+	if seesAllGroups(caller, false) || caller.WorksFor(q.GetName()) {
+		return c.cluster.ResolveGroup(ctx, q)
+	}
+	if !caller.Has(access.Publish) {
+		return nil, caller.CheckGroup(q.GetName())
+	}
+	resp, err := c.cluster.ResolveGroup(ctx, q)
+	if err == nil {
+		err = caller.CheckReachesGroup(q.GetName(), resp.GetGroup().GetSettings().GetRepos())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
 // withKeyHint adds advice to a "group not found" error if the caller has a key, because a worker with a key cannot create groups.
 func withKeyHint(caller *access.Caller, err error) error {
 	if r := missingGroup(err); r != nil && caller.Key() != nil {

@@ -123,7 +123,11 @@ type Cluster interface {
 	// UpdateGroup changes the settings that are present in q, and returns once every partition uses them.
 	UpdateGroup(ctx context.Context, q *waystationv1.UpdateGroupRequest) (*waystationv1.UpdateGroupResponse, error)
 	// Groups returns the consumer groups of the request's namespace, sorted by name. It uses only this node's view, which may be out of date.
+	// The groups' settings may be shared, and must not be modified.
 	Groups(ctx context.Context) ([]*waystationv1.Group, error)
+	// ResolveGroup returns one consumer group, whose settings must not be modified. It catches up with meta if q asks for
+	// that, and before it reports that the group does not exist.
+	ResolveGroup(ctx context.Context, q *waystationv1.ResolveGroupRequest) (*waystationv1.ResolveGroupResponse, error)
 	// ListWorkers lists the workers of one group or of all groups, on all nodes.
 	ListWorkers(ctx context.Context, q *waystationv1.ListWorkersRequest) (*waystationv1.ListWorkersResponse, error)
 	// Verify compares the replicas of every raft group.

@@ -176,3 +176,16 @@ func TestApplyChecksTheFeatureLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestLabelsAndExpiryByFlagsAndByFile(t *testing.T) {
+	startNode(t)
+	cli(t, "", "group", "create", "q", "--max-attempts", "0", "--on-expiry", "delete", "--labels", `policy={"a":1,"b":"c=d"}`, "--labels", "team=x").
+		says(t, exitOK, "unlimited", "delete", `{"a":1,"b":"c=d"}`, "label team")
+	const group = "namespaces:\n  default:\n    groups:\n      q:\n        on_expiry: delete\n"
+	cli(t, group+"        max_attempts: 0\n", "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	replaced := group + "        labels: {team: a b}\n"
+	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "max_attempts: 0 -> 5", `-> {team: "a b"}`)
+	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "", "group", "set", "q", "--labels", "team=").says(t, exitOK)
+	cli(t, "", "group", "set", "q", "--labels", "team").says(t, exitUsage, "want NAME=TEXT")
+}

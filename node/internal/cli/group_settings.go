@@ -118,10 +118,16 @@ func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 			row(x.GetRateLimit() == 0, "none")
 		case "budget":
 			row(x.GetBudget() > 0, "%s", s.Rate(x))
-		case "max_in_flight", "limit", "fair_by", "newest_by", "debounce", "debounce_max":
+		case "max_in_flight", "limit", "fair_by", "newest_by", "debounce", "debounce_max", "on_expiry":
 			row(!s.IsZero(x), "%s", s.Format(s.In(x)))
-		case "stop_superseded":
-			row(x.GetStopSuperseded(), "yes")
+		case "stop_superseded", "late_done":
+			row(!s.IsZero(x), "yes")
+		case "max_attempts":
+			row(true, "%s", maxAttemptsText(x))
+		case "labels":
+			for _, name := range slices.Sorted(maps.Keys(x.GetLabels())) {
+				fmt.Fprintf(w, "%s %s\t%s\n", s.GetLabel(), command.Printable(name), command.Printable(x.GetLabels()[name]))
+			}
 		case "worker_rate":
 			row(x.GetWorkerRate() > 0, "%d to %d packets/s", x.GetWorkerRateMin(), x.GetWorkerRate())
 		case "kind_result_ttl":
@@ -143,6 +149,13 @@ func printGroupSettings(w io.Writer, x *waystationv1.GroupSettings) {
 			row(s.GetLabel() != "", "%s", groupValue(s, x))
 		}
 	}
+}
+
+func maxAttemptsText(x *waystationv1.GroupSettings) string {
+	if x != nil && x.MaxAttempts != nil && x.GetMaxAttempts() == 0 {
+		return "unlimited"
+	}
+	return fmt.Sprint(x.GetMaxAttempts())
 }
 
 // printTenantRows prints a row for each entry of a setting for tenants. The entry for all tenants comes first.

@@ -39,7 +39,7 @@ func printGroups(w io.Writer, resp *waystationv1.ListGroupsResponse, now time.Ti
 			}
 			counts = strings.Join(cells, "\t")
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%v\t%d\t%s\t%s\t%s\n", command.Printable(g.GetName()), g.GetVersion(), x.GetStart(), x.GetMaxAttempts(),
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%v\t%d\t%s\t%s\t%s\n", command.Printable(g.GetName()), g.GetVersion(), x.GetStart(), maxAttemptsText(x),
 			x.GetLease().AsDuration(), x.GetMaxBatch(), x.GetOrderPolicy(), counts, groupState(g))
 	}
 }

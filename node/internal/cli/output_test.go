@@ -16,7 +16,7 @@ func TestCommandsPrintNoControlCharacters(t *testing.T) {
 		"tail r --from 1":      `ReadPackets head:1 packets{sequence:1 packet{packet_id:"?" content:"?"}}` + "\nReadPackets head:1",
 		"dead list --group g":  `ListDeadLetters dead{repo_id:"?" worker:"?" worker_version:"?" last_error:"?"}`,
 		"group list":           `ListGroups groups{name:"?"}`,
-		"group show ?":         `ListGroups groups{name:"?" settings{kind_result_ttl{key:"?" value{}} variant:"?" variant_match:"?" variant_stopped:"?"}}`,
+		"group show ?":         `ListGroups groups{name:"?" settings{kind_result_ttl{key:"?" value{}} labels{key:"?" value:"?"} variant:"?" variant_match:"?" variant_stopped:"?"}}`,
 		"group delete ? --yes": "DeleteGroup",
 		"workers":              `ListWorkers unanswered:"?" workers{group:"?" name:"?" node:"?" variant:"?" version:"?" metadata{key:"?" value:"?"}}`,
 		"slow":                 `ListSlowPackets unanswered:"?" packets{namespace:"?" group:"?" repo_id:"?" outcome:"?" worker:"?"}`,

@@ -62,7 +62,7 @@ func defineSettingFlag(fs *pflag.FlagSet, s setting.Setting) {
 		fs.Var(&textFlag{kind: map[setting.Type]string{setting.Duration: "duration", setting.Size: "size", setting.Count: "uint64"}[s.Type]}, name, help)
 	case s.IsRate():
 		fs.Var(&textFlag{text: "0", kind: "uint32"}, name, help)
-	case s.Field.IsList() || s.DefaultKey() != "":
+	case s.Field.IsList() || s.Field.IsMap() && s.Type == setting.Text:
 		fs.StringArray(name, nil, help)
 	case s.Field.IsMap():
 		fs.StringToString(name, nil, help)
@@ -83,8 +83,10 @@ func defineSettingFlag(fs *pflag.FlagSet, s setting.Setting) {
 // readSettingFlag copies a flag's value into m. If the value is invalid, the error message begins with that value.
 func readSettingFlag(fs *pflag.FlagSet, s setting.Setting, m protoreflect.Message) error {
 	value := fs.Lookup(s.FlagName()).Value
-	if list, ok := value.(pflag.SliceValue); ok && s.Field.IsMap() {
+	if list, ok := value.(pflag.SliceValue); ok && s.DefaultKey() != "" {
 		return readEntries(list.GetSlice(), s, m)
+	} else if ok && s.Field.IsMap() {
+		return readTexts(list.GetSlice(), m.Mutable(s.Field).Map())
 	} else if ok {
 		for _, pattern := range splitPatterns(list.GetSlice()) {
 			m.Mutable(s.Field).List().Append(protoreflect.ValueOfString(pattern))
@@ -136,6 +138,18 @@ func readEntries(list []string, s setting.Setting, m protoreflect.Message) error
 			return fmt.Errorf("%q: want one entry: repeat the flag for each", text)
 		}
 		m.Mutable(s.Field).Map().Set(protoreflect.ValueOfString(key).MapKey(), protoreflect.ValueOfString(value))
+	}
+	return nil
+}
+
+// readTexts reads the values of a flag of the form NAME=TEXT. The text may contain any character.
+func readTexts(list []string, into protoreflect.Map) error {
+	for _, pair := range list {
+		name, text, ok := strings.Cut(pair, "=")
+		if !ok {
+			return fmt.Errorf("%q: want NAME=TEXT, or NAME= to remove it", pair)
+		}
+		into.Set(protoreflect.ValueOfString(name).MapKey(), protoreflect.ValueOfString(text))
 	}
 	return nil
 }

@@ -124,3 +124,7 @@ func (b *scriptBackend) RequireKeys(ctx context.Context, q *waystationv1.Require
 func (b *scriptBackend) ListAudit(ctx context.Context, q *waystationv1.ListAuditRequest) (*waystationv1.ListAuditResponse, error) {
 	return filled[*waystationv1.ListAuditResponse](ctx, b, "ListAudit", q)
 }
+
+func (b *scriptBackend) ResolveGroup(ctx context.Context, q *waystationv1.ResolveGroupRequest) (*waystationv1.ResolveGroupResponse, error) {
+	return filled[*waystationv1.ResolveGroupResponse](ctx, b, "ResolveGroup", q)
+}

@@ -97,6 +97,8 @@ func everyCall() []permitted {
 		{"work read monitor", "ListGroups", ""},
 		{"work read monitor", "GET /v1/groups", ""},
 		{"work read monitor", "GET /v1/groups/{group}", ""},
+		{"publish work read monitor", "ResolveGroup", `{"name":"ci"}`},
+		{"publish work read monitor", "GET /v1/groups/{group}/settings", ""},
 		{"work monitor", "ListGroups", `{"counts":true}`},
 		{"work monitor", "GET /v1/groups?counts=true", ""},
 		{"work read monitor", "GET /v1/groups?by=behind", ""},

@@ -79,7 +79,7 @@ func TestGroupSettingsRefused(t *testing.T) {
 	for field, err := range map[string]error{
 		"group":        create("there", func(s *waystationv1.GroupSettings) { s.MaxAttempts = new(uint32(9)) }),
 		"start":        create("x", func(s *waystationv1.GroupSettings) { s.Start = new("monday") }),
-		"max_attempts": create("x", func(s *waystationv1.GroupSettings) { s.MaxAttempts = new(uint32(0)) }),
+		"max_attempts": create("x", func(s *waystationv1.GroupSettings) { s.MaxAttempts = new(uint32(1001)) }),
 		"max_batch":    create("x", func(s *waystationv1.GroupSettings) { s.MaxBatch = new(uint32(5000)) }),
 		"backoff_base": create("x", func(s *waystationv1.GroupSettings) { s.BackoffBase = durationpb.New(-time.Second) }),
 		"backoff_max":  create("x", func(s *waystationv1.GroupSettings) { s.BackoffMax = durationpb.New(time.Millisecond) }),

@@ -87,6 +87,8 @@ func groupUpdate(have, want, given *waystationv1.GroupSettings, changes []FieldC
 			update.TenantRateLimit = replaceEntries(have.GetTenantRateLimit(), want.GetTenantRateLimit(), "")
 		case c.Field == "tenant_budget":
 			update.TenantBudget = replaceEntries(have.GetTenantBudget(), want.GetTenantBudget(), "")
+		case c.Field == "labels":
+			update.Labels = replaceEntries(have.GetLabels(), want.GetLabels(), "")
 		case strings.HasPrefix(c.Field, "worker_rate"): // the default minimum depends on the rate
 			update.WorkerRate, update.WorkerRateMin = new(given.GetWorkerRate()), new(given.GetWorkerRateMin())
 		default:

@@ -15,6 +15,7 @@ const (
 	levelWorkerRate = 4
 	levelManaged    = 8 // namespaces, their settings, and schedules
 	levelKeys       = 9 // a namespace's limits, and preferred zones
+	levelQueues     = 17
 )
 
 // levelNeed is the feature level that a node requires before it changes an object.
@@ -46,6 +47,9 @@ func (p *planner) needForGroup(o Object, g *wantedGroup, stored *waystationv1.Gr
 	}
 	if stored.GetWorkerRate() != 0 {
 		p.need(o, levelNeed{levelWorkerRate, "a rate for each worker", g.lineOf("worker_rate")})
+	}
+	if stored != nil && stored.MaxAttempts != nil && stored.GetMaxAttempts() == 0 {
+		p.need(o, levelNeed{levelQueues, "a group with unlimited attempts", g.lineOf("max_attempts")})
 	}
 	for _, s := range setting.Listed(stored) {
 		if !s.IsZero(stored) {

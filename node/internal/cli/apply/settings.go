@@ -103,7 +103,11 @@ func settingText(m proto.Message, s setting.Setting) string {
 	switch v := s.In(m); {
 	case s.Field.IsMap():
 		for key, value := range v.Map().Range {
-			items = append(items, quote(key.String())+": "+s.Format(value))
+			text := s.Format(value)
+			if s.Name() == "labels" {
+				text = quote(text)
+			}
+			items = append(items, quote(key.String())+": "+text)
 		}
 		return listText("{", items, "}")
 	case s.Field.IsList():
@@ -115,6 +119,8 @@ func settingText(m proto.Message, s setting.Setting) string {
 		return s.Rate(m)
 	case s.IsPartOfRate(m): // it is printed with its rate
 		return ""
+	case s.Name() == "max_attempts" && m.ProtoReflect().Has(s.Field): // its default is not 0
+		return v.String()
 	case s.Type == setting.Text:
 		return optionalText(v.String())
 	case s.Type == setting.Switch:
