@@ -36,6 +36,7 @@
 //	grant a lease              grant.go         applyGrant, grantLane
 //	add packets to a lease     grow.go          growLease, mayGrow
 //	settle or expire a lease   settle.go        applySettle, settleLane, endLease
+//	settle ahead, or late      settle_ahead.go  settleAhead, settleLate
 //	store a lease's end        renew.go         applyRenewal
 //	expire by time to live     expire.go        applyExpire
 //	sweep by retention         sweep.go         applySweep
@@ -80,6 +81,7 @@
 //	back-off or dead letter             settle.go           failCharged
 //	skip, block or park                 order_policy.go     applyOrderPolicy
 //	expiry by a group's time to live    expire.go           expireHeadByGroupTTL
+//	expiry without a dead letter        expire_delete.go    dropIfExpired, extendedRetentionMs
 //	when a lane is ready                state/lane_reads.go ReadyTimes
 //	when a settled packet is deleted    retained.go         advanceCursor
 //	the same with kinds, keep or a seek unclaimed.go        releasePassed

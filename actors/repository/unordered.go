@@ -108,7 +108,7 @@ func (m *Machine) expireUnordered(name, packetID []byte) (againMs int64, err err
 // isInUse reports whether a repository is still needed by records that have no known expiry time.
 func (m *Machine) isInUse(ns *state.Namespace, r *state.Repo) (used bool, err error) {
 	// Keep the repository while a group is being removed, because the removal needs it to find the group's taken packets.
-	if r.RetainedPackets() > 0 || r.HasWaitingIDs || len(ns.Selection.Walking) > 0 || ns.DeletedGroups > 0 {
+	if r.RetainedPackets() > 0 || r.HasWaitingIDs || m.state.AwaitsVisit(ns, r) {
 		return true, nil
 	}
 	if p := r.Producers.Inline; p != nil && !m.state.IdleExpired(p.SeenMs, m.state.LogTimeMs) {
@@ -121,7 +121,7 @@ func (m *Machine) isInUse(ns *state.Namespace, r *state.Repo) (used bool, err er
 	if _, keeps := m.state.OldestKeptMs[ns.Cfg.ID]; keeps { // a KeptRange record may remain after its packets are deleted
 		prefixes = append(prefixes, record.AppendRepo(state.CloneKey(m.state.Keys.Table(record.TableKept)), r.ID))
 	}
-	for _, g := range m.state.GroupsWithLanes(ns, r) {
+	for _, g := range m.state.PossibleTakers(ns, r) {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil || l.Redriven != [Priorities]uint64{} || l.Token != 0 || l.IsHalted() {
 			return true, err
@@ -173,8 +173,8 @@ func (m *Machine) rememberedUntil(ns *state.Namespace, r *state.Repo, packetID [
 				return id.ExpiryMs(int64(ns.Limits.DedupWindowMs)), ok
 			})
 		}
-		for i := 0; i < len(ns.Groups) && b.UntilMs > m.state.LogTimeMs; i++ {
-			scan(state.WithoutSeq(m.state.Keys.Result(b.ID, ns.Groups[i].Cfg.ID, r.ID, 0)), func(v []byte) (int64, bool) {
+		for i, groups := 0, m.state.PossibleTakers(ns, r); i < len(groups) && b.UntilMs > m.state.LogTimeMs; i++ {
+			scan(state.WithoutSeq(m.state.Keys.Result(b.ID, groups[i].Cfg.ID, r.ID, 0)), func(v []byte) (int64, bool) {
 				o, ok := record.DecodeOutcome(v)
 				return o.UntilMs, ok
 			})
@@ -188,7 +188,7 @@ func (m *Machine) forgetRepo(ns *state.Namespace, r *state.Repo) error {
 	if err := m.storeTouched(); err != nil {
 		return err
 	}
-	groups := m.state.GroupsWithLanes(ns, r)
+	groups := m.state.PossibleTakers(ns, r)
 	for _, g := range groups {
 		l, err := m.state.CachedLane(g, r)
 		if err != nil {

@@ -12,6 +12,8 @@ type LaneExtras struct {
 	LongestWait   [Priorities]Wait   // the successor that has waited longest; set from LevelCombined on
 	Tenant        string             // the tenant that the last packet with the group's FairBy metadata named; requires LevelTenants
 	EndedWait     EndedWait          // requires LevelTenants
+	DoneAhead     *DoneAhead         // requires LevelQueues
+	HandedOut     [Priorities]Seq    // all waiting packets up to here have been leased, and no later packet is done; requires LevelQueues
 
 	LeaseEndMs int64          // the log time at which the open lease ends; 0: a new leader restarts the lease. Requires LevelQueues
 	Expired    *ExpiredLeases // requires LevelQueues
@@ -42,6 +44,7 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	if w := x.EndedWait; w.Seq != 0 {
 		b = AppendUvarints(append(b, endedWaitSection, byte(w.Priority)), uint64(w.Seq), uint64(w.AtMs))
 	}
+	b = x.appendAnyOrder(b)
 	if x.LeaseEndMs != 0 {
 		b = AppendUvarints(append(b, leaseEndSection), uint64(x.LeaseEndMs))
 	}
@@ -80,6 +83,7 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 			d.Fail()
 		}
 	}
+	x.decodeAnyOrder(d)
 	if d.Tag(leaseEndSection) {
 		x.LeaseEndMs = int64(d.Uvarint())
 	}
@@ -98,7 +102,7 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 }
 
-// Gap is a range of sequences above a lane's cursor that the lane skips, because their packets were superseded or cancelled in this group.
+// Gap is a range of sequences above a lane's cursor that the lane skips, because their packets were superseded, cancelled or done in this group.
 // A gap covers one priority. Last is stored in the record's key, and First in its value.
 type Gap struct{ First, Last Seq }
 

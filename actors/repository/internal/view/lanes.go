@@ -190,7 +190,7 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 	if err != nil || l.Token == 0 {
 		return "", err
 	}
-	*res = GrantResult{Code: state.OK, Token: l.Token, Priority: l.LeasePriority, EndMs: l.LeaseEndMs, Expired: l.Expired}
+	*res = GrantResult{Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: m.state.LevelQueues(), EndMs: l.LeaseEndMs, Expired: l.Expired}
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
 	if err != nil {
 		return "", err
@@ -234,6 +234,7 @@ type GrantResult struct {
 	More            bool  // the granted priority may have more packets
 	OtherPriorities bool  // the lane has packets of other priorities
 	Suspect         bool  // all earlier attempts at the first packet ended by lease expiry
+	AnyOrder        bool  // the feature level allows Settle.Ahead
 	EndMs           int64 // the lease's stored end, as log time; 0: none
 	Expired         *record.ExpiredLeases
 }
