@@ -66,12 +66,16 @@ func TestTaskReturnsMessagesToTheirSourcesInOrder(t *testing.T) {
 		c.receive(two, "a3")
 		c.counts(dead, "0", "0", "0")
 
-		c.send(dead, "b1")
+		other := c.create("other.fifo")
+		testkit.Must(c.native.Publish(c.t.Context(), &waystationv1.PublishRequest{Packet: &waystationv1.CodePacket{
+			RepoId: c.prefix("dead.fifo") + "b", Content: []byte("b1"), Metadata: texts{"aws.source": "other.fifo"},
+		}}))
 		for range 11 {
 			c.do("StartMessageMoveTask", args{"SourceArn": arn("dead.fifo")})
 			c.want(c.awaitTask("dead.fifo", "FAILED"), "FailureReason", "CouldNotDetermineMessageSource")
 		}
 		testkit.Equal(c.t, "tasks", len(c.do("ListMessageMoveTasks", args{"SourceArn": arn("dead.fifo"), "MaxResults": 10}).list("Results")), 10)
+		c.receive(other, "")
 		c.receive(dead, "b1")
 	})
 }

@@ -128,15 +128,12 @@ func (r *taskRun) moveAll(o *op, list []*waystationv1.Delivery) error {
 	copies, destinations := make([]*publication, len(list)), map[string]*queue{}
 	for i, d := range list {
 		name := cmp.Or(r.Destination, d.GetPacket().GetMetadata()[metaSource])
-		var err error
-		if name == "" {
-			err = errNoSource
-		} else if destinations[name] == nil {
-			destinations[name], err = o.resolve(o.cfg.API, name, recent)
-		}
-		if err != nil {
-			o.release(r.source, list)
-			return err
+		if destinations[name] == nil {
+			to, err := r.destination(o, name)
+			if destinations[name] = to; err != nil {
+				o.release(r.source, list)
+				return err
+			}
 		}
 		copies[i] = &publication{packet: copyOf(d, r.source, destinations[name])}
 	}
@@ -144,6 +141,16 @@ func (r *taskRun) moveAll(o *op, list []*waystationv1.Delivery) error {
 	r.Moved += int64(len(list) - len(left))
 	o.release(r.source, left)
 	return err
+}
+
+// destination returns the queue for a message. A native sender can write any metadata, so a name from there must belong
+// to a queue that uses the task's source as its dead-letter queue.
+func (r *taskRun) destination(o *op, name string) (*queue, error) {
+	to, err := o.resolve(o.cfg.API, name, recent)
+	if name == "" || err == nil && r.Destination == "" && !isSourceOf(r.source)(to) {
+		return nil, errNoSource
+	}
+	return to, err
 }
 
 // report stores the task's progress if that is due. It uses the node's authority, so that the audit has only the task's start.
