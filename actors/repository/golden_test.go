@@ -251,7 +251,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 				t.Errorf("%s cut at %d decodes", g.name, n)
 			}
 		}
-		future := append([]byte{record.Version1 + 2}, g.bytes[1:]...)
+		future := append([]byte{0x7f}, g.bytes[1:]...)
 		if err := make().Decode(future); err == nil {
 			t.Errorf("%s of a newer version decodes", g.name)
 		}
