@@ -69,11 +69,6 @@ func (d *deliveryHarness) wantEndIn(left time.Duration) {
 	testkit.Equal(d.t, "leased at its end", d.isLeased("r"), false)
 }
 
-func (d *deliveryHarness) reelect() {
-	d.proposer.Lead(d.taps[0].Group())
-	actorstest.Pass(0)
-}
-
 func TestRenewalWithALengthSetsTheEnd(t *testing.T) {
 	for _, length := range []time.Duration{time.Millisecond, 10 * time.Second, time.Hour} {
 		withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, held []Delivery) {
@@ -93,13 +88,13 @@ func TestPlainRenewalNeverShortensAStoredEnd(t *testing.T) {
 		actorstest.Pass(100 * time.Second)
 		testkit.Equal(t, "promised later", d.mustRenew(refOf(&held[0])), time.Minute)
 		actorstest.Pass(10 * time.Second)
-		d.reelect()
+		d.reelect("r")
 		d.wantEndIn(50*time.Second + takeoverMargin)
 	})
 }
 
 func TestNewLeaderKeepsAStoredEnd(t *testing.T) {
-	for name, change := range map[string]func(*deliveryHarness){"election": (*deliveryHarness).reelect, "split": (*deliveryHarness).split} {
+	for name, change := range map[string]func(*deliveryHarness){"election": func(d *deliveryHarness) { d.reelect("r") }, "split": (*deliveryHarness).split} {
 		for length, want := range map[time.Duration]time.Duration{
 			10 * time.Minute: 10*time.Minute - 10*time.Second + takeoverMargin, 30 * time.Second: 20*time.Second + takeoverMargin, 11 * time.Second: takeoverGrace,
 		} {
@@ -124,7 +119,7 @@ func TestOnlyUnlimitedAttemptsStoreTheEndAtTheGrant(t *testing.T) {
 		})
 		withPulledLease(t, maxAttempts, func(_ *testing.T, d *deliveryHarness, _ []Delivery) {
 			actorstest.Pass(40 * time.Second)
-			d.reelect()
+			d.reelect("r")
 			d.wantEndIn(want[1])
 		})
 	}
@@ -149,10 +144,10 @@ func TestLeaseEndsWithItsLastUnsettledPacket(t *testing.T) {
 		"the shorter end is logged": {func(d *deliveryHarness, held []Delivery) {
 			d.mustFinish(&held[0])
 			actorstest.Pass(time.Second)
-			d.reelect()
+			d.reelect("r")
 		}, 59*time.Second + takeoverMargin},
 		"a new leader knows only the end": {func(d *deliveryHarness, held []Delivery) {
-			d.reelect()
+			d.reelect("r")
 			d.mustFinish(&held[0])
 		}, 10*time.Minute + takeoverMargin},
 	} {
@@ -243,7 +238,7 @@ func TestRenewalWithALengthWaitsForItsEntry(t *testing.T) {
 		if x, ok := first.answer(0); ok {
 			t.Fatalf("answered before its entry: %+v", x)
 		}
-		d.reelect()
+		d.reelect("r")
 		x, _ := first.answer(0)
 		testkit.Equal(t, "answer after the term", x.Refusal, refuse.NotLeader)
 		release() // the command of the earlier term must not end the lease

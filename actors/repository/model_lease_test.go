@@ -82,7 +82,8 @@ func (m *referenceModel) expectGrant(r *modelRepo, g GroupID, n, size int, inTur
 		if m.ahead {
 			most = n
 		}
-		if l.heads[priority].notBefore != 0 && l.group.cfg.MaxAttempts != 0 || l.group.onePerLease() {
+		together := l.group.cfg.MaxAttempts == 0 && m.first().state.LevelQueues()
+		if l.heads[priority].notBefore != 0 && !together || l.group.onePerLease() {
 			most = 1
 		}
 		for _, p := range next {
