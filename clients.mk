@@ -1,9 +1,10 @@
 # Targets for the Python and the TypeScript client: included by the Makefile. `go test ./...` runs their tests.
-.PHONY: clients client-versions doubling-clients lint-clients mcp-trial package-test prebuilt
+.PHONY: clients client-versions doubling-clients lint-clients mcp-trial package-test prebuilt sqs-clients
 
 # The drivers of the conformance scripts and of the load test follow their client's rules.
 DRIVERS := $(CURDIR)/client/conformance $(CURDIR)/loadtest
 MCP_DRIVERS := $(CURDIR)/systemtest/clients/mcp
+SQS_DRIVERS := $(CURDIR)/systemtest/clients/sqs
 
 clients: ## Install the pinned tools of the Python and TypeScript clients inside the checkout, and build the latter
 	go run ./internal/clientenv/install
@@ -11,12 +12,13 @@ clients: ## Install the pinned tools of the Python and TypeScript clients inside
 	.venv/bin/pip install --quiet --disable-pip-version-check --no-compile -r requirements-lint.txt && cp requirements-lint.txt .venv/.linters; }; }
 
 lint-clients: clients ## Run ruff, mypy, tsc and eslint
-	cd client/python && .venv/bin/ruff check --config pyproject.toml . $(DRIVERS) $(MCP_DRIVERS)/python
-	cd client/python && .venv/bin/ruff format --check --config pyproject.toml . $(DRIVERS) $(MCP_DRIVERS)/python
+	cd client/python && .venv/bin/ruff check --config pyproject.toml . $(DRIVERS) $(MCP_DRIVERS)/python $(SQS_DRIVERS)/python
+	cd client/python && .venv/bin/ruff format --check --config pyproject.toml . $(DRIVERS) $(MCP_DRIVERS)/python $(SQS_DRIVERS)/python
 	cd client/python && .venv/bin/mypy
 	cd $(MCP_DRIVERS)/python && $(CURDIR)/client/python/.venv/bin/mypy --strict --python-executable .venv/bin/python driver.py
+	cd $(SQS_DRIVERS)/python && $(CURDIR)/client/python/.venv/bin/mypy --strict --ignore-missing-imports --no-site-packages driver.py tasks.py
 	cd client/typescript && npm run --silent lint
-	client/typescript/node_modules/.bin/eslint --config client/typescript/eslint.config.js --no-error-on-unmatched-pattern $(DRIVERS) $(MCP_DRIVERS)/typescript
+	client/typescript/node_modules/.bin/eslint --config client/typescript/eslint.config.js --no-error-on-unmatched-pattern $(DRIVERS) $(MCP_DRIVERS)/typescript $(SQS_DRIVERS)/typescript
 
 prebuilt: clients ## Build the TypeScript client into the folder that git installs use; commit the result
 	node client/typescript/scripts/build.js client/typescript/prebuilt
@@ -29,6 +31,9 @@ doubling-clients: ## Double the partitions under load from the released Go, Pyth
 
 mcp-trial: ## Let ten official MCP clients work off pieces of work while clients and a node are killed; PIECES=1000
 	go test ./systemtest/clients/mcp -count=1 -v -run TestTenClients -pieces $(or $(PIECES),1000)
+
+sqs-clients: ## Run boto3, AWS's SDKs for Go and JavaScript, sqs-consumer and Celery on three nodes, while a node is killed and the partitions are doubled
+	go test ./systemtest/clients/sqs -count=1 -v -timeout 30m -trial
 
 package-test: ## Install the last commit's Python and TypeScript packages outside the checkout, and run the guides' examples
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \

@@ -40,6 +40,12 @@ func PythonMCP(ctx context.Context) (*Env, error) {
 		[]string{"--no-deps", "-r", "requirements-earlier.txt", "--target", ".venv/earlier"})
 }
 
+// PythonSQS finds Python 3.11 or later, for tests that use boto3 and Celery's transport for SQS.
+func PythonSQS(ctx context.Context) (*Env, error) {
+	return pythonEnv(ctx, "systemtest/clients/sqs/python", "boto3, celery.bin.celery, kombu.transport.SQS", []string{"requirements.txt"},
+		[]string{"--no-deps", "-r", "requirements.txt"})
+}
+
 // pythonEnv describes a virtual environment. Each variadic argument lists the arguments of one `pip install`. To save
 // time, only the given modules and their imports are compiled to bytecode; most installed files are never imported.
 func pythonEnv(ctx context.Context, folder, modules string, inputs []string, installs ...[]string) (*Env, error) {
@@ -87,6 +93,11 @@ func TypeScript(ctx context.Context) (*Env, error) {
 // which only tests use.
 func TypeScriptMCP(ctx context.Context) (*Env, error) {
 	return nodeEnv(ctx, "systemtest/clients/mcp/typescript")
+}
+
+// TypeScriptSQS finds Node.js 20 or later, and npm. Install installs AWS's SDK and sqs-consumer, which only tests use.
+func TypeScriptSQS(ctx context.Context) (*Env, error) {
+	return nodeEnv(ctx, "systemtest/clients/sqs/typescript")
 }
 
 // Console finds Node.js 20 or later, and npm. Env.Install then installs the console's tools. It builds nothing, because the built files are in Git.

@@ -22,6 +22,8 @@ type User struct {
 	CA      string `json:"ca"`
 	Key     string `json:"key"`
 	KeyFile string `json:"key_file"`
+	// AccessKeyID is set if the key was created with --sqs.
+	AccessKeyID string `json:"-"`
 	// Namespace is the key's namespace, which requests use by default. It is empty if the key is valid for the whole cluster.
 	Namespace string `json:"namespace"`
 
@@ -55,10 +57,13 @@ func (u User) NewKey(ctx context.Context, flags ...string) (User, error) {
 	if err != nil {
 		return User{}, err
 	}
-	var created struct{ Secret string }
+	var created struct {
+		Secret      string
+		AccessKeyID string `json:"access_key_id"`
+	}
 	if err := json.NewDecoder(strings.NewReader(out)).Decode(&created); err != nil {
 		return User{}, fmt.Errorf("read the new key from %q: %w", out, err)
 	}
-	u.Key, u.KeyFile = created.Secret, filepath.Join(u.cluster.dir, name)
+	u.Key, u.AccessKeyID, u.KeyFile = created.Secret, created.AccessKeyID, filepath.Join(u.cluster.dir, name)
 	return u, os.WriteFile(u.KeyFile, []byte(u.Key), 0o600)
 }
