@@ -67,8 +67,8 @@ user: ## Test in-memory clusters with random users; SEEDS=100, FIRST=1 is the fi
 vet: ## Run go vet
 	go vet ./...
 
-lint: ## Run golangci-lint and lint the .proto files; MODULES=. leaves out the modules of the chart's tests and the release
-	for module in $(or $(MODULES),. internal/release deploy/check); do \
+lint: ## Run golangci-lint and lint the .proto files; MODULES=. leaves out the modules of the chart's tests, the release and the driver for SQS
+	for module in $(or $(MODULES),. internal/release deploy/check systemtest/clients/sqs/go); do \
 		(cd $$module && go tool -modfile="$(CURDIR)/internal/tools/lint/go.mod" golangci-lint run --allow-serial-runners ./...) || exit 1; done
 	$(MAKE) lint-proto
 
@@ -123,7 +123,7 @@ chaos: ## Kill, pause and cut off three nodes in turn under load, and verify eve
 powerloss: ## Cut the power of three nodes under load, and verify every packet
 	$(COMPRESSING) go run ./loadtest --nodes 3 --duration 60s --resend 0.05 --fault powerloss:every=15s $(ARGS)
 
-.PHONY: performance compare compare-clients versus engine compare-test
+.PHONY: performance compare compare-clients compare-sqs versus engine compare-test
 performance: ## Measure the tables of docs/reference/performance.md; ROUNDS=1
 	@$(MAKE) --no-print-directory compare ARGS="--page --rounds $(or $(ROUNDS),1) --warmup 2s --duration 30s"
 	@$(MAKE) --no-print-directory compare-clients ARGS="--rounds $(or $(ROUNDS),1) --count 10000000 --duration 30s --only 'Waystation|JetStream'"
@@ -149,6 +149,16 @@ $(PEERS)/.venv/installed: $(PEERS)/python/requirements.txt
 
 $(PEERS)/typescript/node_modules/.installed: $(PEERS)/typescript/package-lock.json
 	cd $(<D) && npm ci --ignore-scripts --no-audit --no-fund
+	touch $@
+
+compare-sqs: bin/elasticmq/.installed ## Compare the messages a second over SQS with ElasticMQ's; needs Java and Maven; ARGS="--forget 1000000" measures the data folder instead
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	$(if $(WAYSTATION_BIN),,go build -pgo=$(PROFILE) -o "$$dir/waystation" . &&) go build -C loadtest/compare/sqs -o "$$dir/sqs" . && \
+	"$$dir/sqs" --waystation "$(or $(WAYSTATION_BIN),$$dir/waystation)" --elasticmq $(<D) $(ARGS)
+
+bin/elasticmq/.installed: loadtest/compare/sqs/pom.xml
+	rm -rf $(@D)
+	mvn --quiet --batch-mode --file $< dependency:copy-dependencies -DoutputDirectory="$(CURDIR)/$(@D)"
 	touch $@
 
 versus: ## Compare this tree's load test results with those of BASE=<release or commit>; ROUNDS=5, ARGS="--phases publish,work"
