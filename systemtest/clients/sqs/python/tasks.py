@@ -1,4 +1,4 @@
-"""A Celery application on Celery's own SQS transport. As a program, it is a driver that sends each message as a task."""
+"""A Celery application on Celery's own SQS transport. As a program, it is a driver that sends messages as tasks."""
 
 import json
 import os
