@@ -29,6 +29,7 @@ type openLease struct {
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
 	expiresAt atomic.Int64               // in ns on the monotonic clock
+	adoptedAt time.Duration              // when the current term took the lease over; 0 if that term granted it. Guarded by leader.mu
 
 	next, prev *openLease // the session's list; s.mu guards the fields up to hold
 	linked     bool
@@ -172,15 +173,23 @@ func (l *openLease) refundable(unstarted uint32) uint32 {
 }
 
 // expiry returns the command that ends an expired lease. The command counts an attempt only if the worker has
-// received at least one of the unsettled packets.
+// received at least one of the unsettled packets, and the cluster is not to blame. The caller holds leader.mu.
 func (l *openLease) expiry() repository.Settle {
+	excused := l.wasLostInOutage()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.refundable(l.batch.Unstarted())}
-	if !l.redelivered && l.batch.NoneDelivered() {
+	if excused || !l.redelivered && l.batch.NoneDelivered() {
 		s.Kind = repository.SettleRelease
 	}
 	return s
+}
+
+// wasLostInOutage reports whether the worker has probably given the lease up because the partition had no leader to renew it. The worker
+// then lives, but is silent about the lease after the election. A renewal or settlement that was already on its way may still restart
+// the lease once. A worker that is gone is not excused, because its packet may have crashed the worker together with the node.
+func (l *openLease) wasLostInOutage() bool {
+	return l.adoptedAt != 0 && time.Duration(l.expiresAt.Load())-l.adoptedAt < l.length()+l.length()/4 && l.s.isConnected()
 }
 
 // endExpired ends a lease whose expiry was applied. The packets that the worker holds keep using

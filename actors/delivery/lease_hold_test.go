@@ -7,6 +7,7 @@ import (
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/testkit"
 )
 
 // A deposed leader that does not know it yet redelivers nothing. Its successor may already have
@@ -214,4 +215,36 @@ func TestNewSessionAsksForNoRound(t *testing.T) {
 			t.Errorf("%d rounds", p.rounds)
 		}
 	})
+}
+
+// A worker gives a lease up if it cannot renew it in time. That is no failure of the packet, unless the worker is gone or fails later.
+func TestLeaseThatIsLostInAnOutageChargesNoAttempt(t *testing.T) {
+	const length = 6 * time.Second
+	for name, c := range map[string]struct {
+		afterElection func(w *testWorker, held *Delivery)
+		attempt       uint32
+	}{
+		"the worker is connected": {func(*testWorker, *Delivery) {}, 1},
+		"the worker is gone":      {func(w *testWorker, _ *Delivery) { w.Close() }, 2},
+		"the worker renews, and hangs later": {func(w *testWorker, held *Delivery) {
+			actorstest.Pass(length / 3)
+			w.renew(refOf(held))
+		}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+				d.send("r", 1)
+				w := d.open(SessionConfig{Worker: "ci", Credit: 1, LeaseMs: uint32(length.Milliseconds())})
+				held, g := w.want(1, "[1]"), d.partition("r").Group()
+				d.proposer.Resign(g)
+				actorstest.Pass(2 * length)
+				d.proposer.Lead(g)
+				actorstest.Pass(0)
+				c.afterElection(w, &held[0])
+				actorstest.Pass(2 * length)
+				next := d.open(SessionConfig{Worker: "other", Credit: 1}).want(1, "[1]")
+				testkit.Equal(t, "attempt", next[0].Attempt, c.attempt)
+			})
+		})
+	}
 }

@@ -107,6 +107,7 @@ func (d *doublingScenario) evaluate(result *report.Scenario, t *verify.Totals) {
 	longest, charged := d.reportPauses(result), r.handler.charged.Load()
 	result.Set("charged", float64(charged))
 	result.Linef("deliveries with a charged attempt: %d", charged)
+	result.Goalf(charged == 0, "%d deliveries had a charged attempt", charged)
 	if d.params.Kills {
 		for i, step := range fleet.SplitSteps() {
 			result.Set("kills_"+step, float64(d.kills[i]))
@@ -114,7 +115,6 @@ func (d *doublingScenario) evaluate(result *report.Scenario, t *verify.Totals) {
 		}
 	} else {
 		result.Goalf(longest <= splitReceiptGoal, "a receipt took %v", longest.Round(time.Millisecond))
-		result.Goalf(charged == 0, "%d deliveries had a charged attempt", charged)
 	}
 	result.Set("verify_problems", float64(len(d.disagreements)))
 	result.Linef("verify: %d replicas, %d problems", d.replicas, len(d.disagreements))
