@@ -133,6 +133,9 @@ type Config struct {
 	QueuedProposals, QueuedBytes int
 	// SnapshotWait is how long an incoming snapshot waits while another is being received.
 	SnapshotWait time.Duration
+	// IsUrgent reports whether a group is small, and other nodes cannot work without it. The snapshots of such groups do not
+	// wait for this node's other snapshots, which may take minutes. nil means that no group is urgent.
+	IsUrgent func(storage.RaftGroupID) bool
 	// CheckSpace returns an error if the disk has no space for that many more bytes. It is called
 	// before and while a snapshot is received. nil means no limit.
 	CheckSpace func(bytes int64) error

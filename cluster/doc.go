@@ -103,7 +103,8 @@
 //
 // A snapshot is a copy of the group's keys in the state, taken between two entries. It also includes the payloads that
 // these keys still reference in the log. A node sends one snapshot and receives one snapshot at a time. Other snapshots
-// wait in the sender's queue (snapsend.go). During a transfer, the sender (snaptransfer.go) keeps its log from being
+// wait in the sender's queue (snapsend.go); urgent groups have their own.
+// During a transfer, the sender (snaptransfer.go) keeps its log from being
 // truncated. It sends the payloads as if they had been spilled, so the receiver needs none of the earlier entries. The
 // receiver (snapreceive.go) does not know the size in advance, so it checks the free space repeatedly while it stages
 // the data. Both ends work at the pace of background work (snappace.go). A separate goroutine (install.go) then

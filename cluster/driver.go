@@ -340,7 +340,7 @@ func (d *raftDriver) dispatchJobs(g *raftGroup, withProgress bool) {
 		}
 		for _, m := range jobs.Snapshots {
 			g.publishStatus(true) // publish first, because the snapshot sender uses the status to choose a delegate
-			d.engine.snapshotSender.request(g, m)
+			d.engine.senderFor(g).request(g, m)
 		}
 		for _, r := range jobs.Reads {
 			g.confirmedReads.add(r.Index, g.readRounds.end(r.ID), g.applied.Load)

@@ -35,6 +35,7 @@ type Engine struct {
 	spillReader      *spillReader
 	cacheSizer       *cacheSizer
 	snapshotSender   *snapshotSender
+	urgentSender     *snapshotSender // for the groups of Config.IsUrgent
 	urgentFetcher    *fetcher
 	pacedFetcher     *fetcher
 	farFetcher       *fetcher
@@ -98,7 +99,7 @@ func Open(cfg Config) (*Engine, error) {
 		e.links = links
 	}
 	e.writer, e.applier, e.truncator = newLogWriter(e), newApplier(e), newTruncator(e)
-	e.snapshotSender, e.ticker = newSnapshotSender(e), newTicker(e)
+	e.snapshotSender, e.urgentSender, e.ticker = newSnapshotSender(e), newSnapshotSender(e), newTicker(e)
 	e.urgentFetcher, e.pacedFetcher, e.farFetcher = newFetcher(e), newFetcher(e), newFetcher(e)
 	e.spillReader, e.scrubber, e.collector = newSpillReader(e), newScrubber(e), newCollector(e)
 	e.cacheSizer = &cacheSizer{engine: e, wakeup: make(chan struct{}, 1)}
@@ -118,7 +119,7 @@ func (e *Engine) Start() {
 	e.started = true
 	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
 	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop, e.farFetcher.loop, e.snapshotSender.delegateLoop)
-	loops = append(loops, e.spillReader.loop, e.scrubber.loop, e.collector.loop, e.cacheSizer.loop)
+	loops = append(loops, e.spillReader.loop, e.scrubber.loop, e.collector.loop, e.cacheSizer.loop, e.urgentSender.loop, e.urgentSender.delegateLoop)
 	for _, w := range e.drivers {
 		loops = append(loops, w.loop)
 	}
@@ -151,6 +152,7 @@ func (e *Engine) shutdown() {
 	groups := e.allGroups()
 	e.applier.shutdown(groups)
 	e.snapshotSender.shutdown()
+	e.urgentSender.shutdown()
 	for _, g := range groups {
 		g.failRequests(g.inbox.close())
 		g.waiters.close(ErrUnknown)

@@ -39,7 +39,7 @@ func (e *Engine) ReceiveSnapshot(g storage.RaftGroupID, m *pb.Message, body io.R
 		return fmt.Errorf("receive snapshot of group %d: %w", g, ErrNoGroup)
 	}
 	if replica.IsDelegation(m) {
-		return e.snapshotSender.acceptDelegation(gr, replica.DelegationOf(m))
+		return e.senderFor(gr).acceptDelegation(gr, replica.DelegationOf(m))
 	}
 	if err := e.receiveSnapshot(gr, m, body); err != nil {
 		return fmt.Errorf("receive snapshot of group %d: %w", g, err)

@@ -99,6 +99,13 @@ func newSnapshotSender(e *Engine) *snapshotSender {
 	}
 }
 
+func (e *Engine) senderFor(g *raftGroup) *snapshotSender {
+	if e.cfg.IsUrgent != nil && e.cfg.IsUrgent(g.id) {
+		return e.urgentSender
+	}
+	return e.snapshotSender
+}
+
 // request queues raft's request m for a snapshot of g. It does not block.
 func (s *snapshotSender) request(g *raftGroup, m *pb.Message) {
 	to := snapshotReceiver{g.id, storage.ReplicaID(m.GetTo())}

@@ -19,7 +19,7 @@ import (
 func (r *engineRig) askForSnapshot() {
 	m := raftMessage(pb.MsgAppResp, 3, 6, 5)
 	m.Reject = new(true)
-	r.Receive(0, []*pb.Message{m})
+	r.Receive(r.main, []*pb.Message{m})
 	synctest.Wait()
 }
 
@@ -68,6 +68,21 @@ func TestWaitingForABusyReceiverIsQuietAndHoldsNothing(t *testing.T) {
 		r.on("await turn 3", nil)
 		r.leadFor(200*time.Millisecond, nil)
 		r.equal("sent, log", all(r.metric("snapshots_sent_total"), log), all(1, ""))
+	})
+}
+
+func TestUrgentSnapshotOvertakesALongOne(t *testing.T) {
+	withRig(t, func(r *engineRig) {
+		r.cfg.IsUrgent = func(g storage.RaftGroupID) bool { return g == 1 }
+		r.leader()
+		defer r.blockAt("send snapshot")()
+		r.askForSnapshot()
+		r.take()
+		r.main = 1
+		r.leader()
+		r.askForSnapshot()
+		r.equal("sent", r.metric("snapshots_sent_total"), 1)
+		r.equal("the long one goes on", len(r.Status(0).Snapshots), 1)
 	})
 }
 

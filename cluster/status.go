@@ -69,7 +69,7 @@ func (e *Engine) Status(id storage.RaftGroupID) Status {
 		out.Err, out.Leads, out.Established, out.Leader, out.Progress = f.err, false, false, 0, nil
 	}
 	if out.Leads {
-		out.Snapshots = e.snapshotSender.progress(g)
+		out.Snapshots = e.senderFor(g).progress(g)
 	}
 	return out
 }

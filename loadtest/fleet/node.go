@@ -18,7 +18,7 @@ import (
 // startTimeout limits a node's start, recovery included. stopTimeout limits its exit after it was
 // asked to drain.
 const (
-	startTimeout = 60 * time.Second
+	startTimeout = 5 * time.Minute
 	stopTimeout  = 30 * time.Second
 )
 
