@@ -103,11 +103,9 @@ func (p *publisher) abandon(pkt *pendingPacket) (known error, ended bool) {
 func (p *publisher) giveUp(old func(*pendingPacket) bool) {
 	p.mu.Lock()
 	var done []completion
-	for l := range p.lanes.All() {
-		if !l.Idle() {
-			l.GiveUp(old)
-			done = p.advance(l, done)
-		}
+	for _, l := range p.busy.list() {
+		l.GiveUp(old)
+		done = p.advance(l, done)
 	}
 	p.mu.Unlock()
 	p.complete(done)

@@ -1,6 +1,38 @@
 package client
 
-import "container/heap"
+import (
+	"container/heap"
+	"slices"
+)
+
+// busyLanes finds the lanes that are not idle. A producer with a stable name keeps a lane for every repository that it has
+// used, and a walk through millions of them would stop all sending at each change of leader.
+type busyLanes struct {
+	lanes   []*publishLane // may include lanes that have become idle
+	pruneAt int
+}
+
+// add must be called whenever a lane gets a packet.
+func (b *busyLanes) add(l *publishLane) {
+	if l.listed {
+		return
+	}
+	if len(b.lanes) >= b.pruneAt {
+		b.list()
+	}
+	l.listed, b.lanes = true, append(b.lanes, l)
+}
+
+// list returns the lanes that are not idle. The result is valid until the next call of add or list.
+func (b *busyLanes) list() []*publishLane {
+	b.lanes = slices.DeleteFunc(b.lanes, func(l *publishLane) bool {
+		l.listed = !l.Idle()
+		return !l.listed
+	})
+	const minGrowth = 256
+	b.pruneAt = 2*len(b.lanes) + minGrowth
+	return b.lanes
+}
 
 // readyList is an intrusive FIFO list of the lanes that have packets to send.
 type readyList struct{ head, tail *publishLane }

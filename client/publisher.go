@@ -70,6 +70,7 @@ type publishLane struct {
 	repo      string
 	tableHash uint64 // hash of repo in publisher.lanes
 	used      bool   // a packet was pushed since the last eviction
+	listed    bool   // it is in publisher.busy
 
 	stream         *nodeStream // the stream that the lane is pinned to
 	routingVersion uint64      // publisher.routingVersion when the lane was last routed
@@ -95,6 +96,7 @@ type publisher struct {
 
 	mu                sync.Mutex
 	lanes             hashtable.Large[publishLane]
+	busy              busyLanes
 	delayed           delayQueue
 	switching         []*publishLane // roughly ordered by switchDeadline; may include lanes that have already switched
 	pending           int            // packets that have not finished
@@ -163,6 +165,7 @@ func (p *publisher) push(pkt *pendingPacket, hash uint64) error {
 	p.flushGroup.pending++
 	l.used = true
 	pkt.key = l.Push(pkt, pkt.fields.PacketID != "" || pkt.fields.IDByContent)
+	p.busy.add(l)
 	if p.pending++; p.pending == 1 && p.missesLeader {
 		p.wakeSupervisor()
 	}

@@ -68,10 +68,8 @@ func (p *publisher) indexStreams() {
 // their routingVersion is then outdated.
 func (p *publisher) routeAll() {
 	p.routingVersion++
-	for l := range p.lanes.All() {
-		if !l.Idle() {
-			p.route(l)
-		}
+	for _, l := range p.busy.list() {
+		p.route(l)
 	}
 }
 
