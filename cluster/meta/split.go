@@ -33,6 +33,11 @@ func (c *Cluster) Layout() partition.Layout {
 // WantsSplit reports whether the cluster has fewer partitions than the operator has asked for.
 func (c *Cluster) WantsSplit() bool { return c.Layout().Count() < int(c.Doubling.Target) }
 
+// AwaitsSplit reports whether a raft group is a live partition that the requested doubling will split.
+func (c *Cluster) AwaitsSplit(g storage.RaftGroupID) bool {
+	return g != MetaGroup && int(c.Partitions)+int(PartitionOf(g)) < int(c.Doubling.Target) && !c.Layout().IsRetired(PartitionOf(g))
+}
+
 // LiveGroups returns meta, and then the raft groups of the live partitions in ascending order.
 func (c *Cluster) LiveGroups() []storage.RaftGroupID {
 	groups := []storage.RaftGroupID{MetaGroup}

@@ -43,4 +43,7 @@
 // the group matches the map. At most MaxMoves groups move at a time, and groups with replicas on lost or removed nodes
 // go first. A moving group is changed again in two cases only. Either a node that the group relies on is lost or
 // removed. Or the group's new target needs only existing replicas, so that the change reverts the move.
+//
+// A partition that a doubling will split does not move only for balance. Its split would have to wait for the move, and
+// its halves might move again.
 package placement

@@ -219,6 +219,7 @@ func (p *planner) chooseGroupsToMove(targets []groupTarget) {
 		case t.moving && (t.urgency == urgencyLost || t.needsNoNewReplica()):
 			t.change = true
 		case t.moving || p.moving >= p.maxMoves:
+		case t.urgency == urgencyBalance && p.view.Cluster.AwaitsSplit(t.group):
 		default:
 			t.change = true
 			p.moving++

@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"strings"
+	"slices"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
@@ -112,6 +113,28 @@ func TestReplicasStayWhereNoNodeCanTakeThem(t *testing.T) {
 		}
 		testkit.Prints(t, nodes, want, hosts, blocked)
 	}
+}
+
+func TestPartitionsThatAwaitASplitMoveOnlyIfTheyMust(t *testing.T) {
+	w := newWorld(t, 6, "")
+	w.join(2, "")
+	w.join(3, "")
+	w.run()
+	hasReplicas := func(n int) bool {
+		return slices.ContainsFunc(w.view.Replicas, func(r meta.Replica) bool { return r.Group != meta.MetaGroup && r.Node == id(n) })
+	}
+	doubling := meta.Doubling{Target: 12}
+	w.apply(&meta.SetDoubling{To: doubling})
+	w.join(4, "")
+	w.run()
+	testkit.Equal(t, "a new node has replicas", hasReplicas(4), false)
+	w.set(3, meta.NodeDraining)
+	w.run()
+	testkit.Equal(t, "a drained node has replicas", hasReplicas(3), false)
+	w.join(5, "")
+	w.apply(&meta.SetDoubling{From: doubling})
+	w.run()
+	testkit.Equal(t, "a new node has replicas after the doubling was stopped", hasReplicas(5), true)
 }
 
 func TestStepIsDescribed(t *testing.T) {

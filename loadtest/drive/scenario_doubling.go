@@ -19,8 +19,9 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// doublingScenario checks that a cluster with a large backlog can grow under load. Three nodes become six, and the partitions are doubled
-// twice. The replicas are then compared, and the backlog is worked off. doubling_report.go measures the splits.
+// doublingScenario checks that a cluster with a large backlog can grow under load. The partitions are doubled, three nodes become six, and the
+// partitions are doubled again while replicas move. The replicas are then compared, and the backlog is worked off.
+// doubling_report.go measures the splits.
 type doublingScenario struct {
 	r      *testRun
 	params *options.DoublingParams
@@ -41,7 +42,6 @@ type doublingScenario struct {
 }
 
 const (
-	doublings = 2
 	// killAway is how long a killed node stays down.
 	killAway = time.Second
 	// verifyTries is how often the replicas are compared if some of them cannot be reached.
@@ -113,27 +113,35 @@ func (d *doublingScenario) growUnderLoad(ctx context.Context) error {
 	r := d.r
 	defer r.startFixedRate(ctx)()
 	sleep(ctx, r.o.Warmup)
-	err := d.step(ctx, "grow", func(ctx context.Context) error {
-		return r.faults.track("resize", func(began func(string)) error { return r.cfg.Fleet.Resize(ctx, options.DoubledNodes, began) })
-	})
-	if err != nil {
+	d.splits.begin(r.figures.Partitions, r.clock.now())
+	first, second := 2*r.figures.Partitions, 4*r.figures.Partitions
+	if err := d.double(ctx, first); err != nil {
 		return err
 	}
-	r.figures.Nodes = options.DoubledNodes
-	d.splits.begin(r.figures.Partitions, r.clock.now())
-	for range doublings {
-		target := 2 * r.figures.Partitions
-		if err := d.step(ctx, fmt.Sprint("double to ", target), func(ctx context.Context) error { return d.double(ctx, target) }); err != nil {
-			return err
-		}
+	if err := d.step(ctx, "grow", d.grow); err != nil {
+		return err
+	}
+	if err := d.double(ctx, second); err != nil {
+		return err
 	}
 	d.splits.end(r.clock.now())
 	d.backlog = r.verifier.Live().Open
 	return d.step(ctx, "spread", d.awaitSpread)
 }
 
-// double requests a doubling, and follows it to its end. The kills begin after the request, which needs an answer from all nodes.
+// grow returns when the new nodes are ready. Replicas still move to them.
+func (d *doublingScenario) grow(ctx context.Context) error {
+	r := d.r
+	r.figures.Nodes = options.DoubledNodes
+	return r.faults.track("resize", func(began func(string)) error { return r.cfg.Fleet.Resize(ctx, options.DoubledNodes, began) })
+}
+
 func (d *doublingScenario) double(ctx context.Context, target int) error {
+	return d.step(ctx, fmt.Sprint("double to ", target), func(ctx context.Context) error { return d.runDoubling(ctx, target) })
+}
+
+// runDoubling requests a doubling, and follows it to its end. The kills begin after the request, which needs an answer from all nodes.
+func (d *doublingScenario) runDoubling(ctx context.Context, target int) error {
 	r := d.r
 	var err error
 	ended := await(ctx, func() bool {

@@ -65,9 +65,9 @@ Scenarios, with the defaults of their parameters:
       1.6 GB.
   --scenario doubling[:backlog=5GB,kills=true]
       Fills a backlog in a million repositories on three nodes. Under load,
-      three more nodes join, and the 6 partitions are doubled twice. One node
+      the 6 partitions are doubled twice, with three new nodes between. One node
       after another is killed, at each step of a split in turn. The replicas
-      must agree afterwards. With kills=false, no attempt may be charged, and
+      must agree afterwards, and no attempt may be charged. With kills=false,
       each receipt must arrive within 2s. The temporary folder needs at least
       6 times the backlog and 3.3 GB.
 
