@@ -86,7 +86,7 @@ func (c *collector) loop() {
 
 // report records the result of a pass. It logs an obstacle once.
 func (c *collector) report(err error) {
-	if err == nil || c.engine.ctx.Err() != nil {
+	if err == nil || c.engine.ctx.Err() != nil || errors.Is(err, ErrRemoved) { // the next pass omits a removed replica
 		c.obstacle.Store(nil)
 		return
 	}
