@@ -171,6 +171,7 @@ func (t *Transport) servePeer(raw, conn net.Conn) {
 	}
 	if p := t.peer(h.Node); p != nil {
 		p.retryNow() // the peer is reachable again
+		p.markUsed() // its last connection has ended, so a resting one in the other direction may be broken too
 	}
 	t.serveRaft(conn, h)
 }

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
-	"time"
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/cadence"
@@ -90,10 +89,10 @@ func (t *Transport) relaysFor(n identity.NodeID) []identity.NodeID {
 // Otherwise, after the peer has restarted, nodes that have not yet reconnected to it would take a needless detour.
 func (p *peer) hasSteadyLink() bool {
 	t, now := p.t, p.t.now()
+	silence := p.silence(now)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.connected && p.via == direct && now-p.connectedAt >= t.cfg.DetourHold/4 &&
-		now-time.Duration(p.lastHeard.Load()) < t.cfg.Timeout/2
+	return p.connected && p.via == direct && now-p.connectedAt >= t.cfg.DetourHold/4 && silence >= 0 && silence < t.cfg.Timeout/2
 }
 
 // closeOnceLinkWorks waits in the background until the direct link works again, and then closes the detour's connection. Call stop to cancel the wait.

@@ -18,6 +18,13 @@
 // snapshot's turn. If the turn does not come within Config.SnapshotWait, the receiver answers that it is busy, and the
 // sender may ask again. Neither end counts a busy answer as a failure.
 //
+// # Rests
+//
+// If [Transport.AllowRest] permits it, an unused connection pauses its pings for a few seconds (pinger.go). The last ping
+// announces the rest, so that the acceptor keeps waiting. A rest does not count as silence. It ends early when a message is
+// sent, when [Transport.MarkUsed] is called, when the peer connects anew, or when a ping to any other peer has had no pong. A detour
+// never rests, and neither does a connection to an older build.
+//
 // # Far peers
 //
 // A peer is far if its round trip is long or its link has little bandwidth (far.go). The partitions' appends then use a

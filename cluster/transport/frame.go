@@ -44,6 +44,8 @@ const (
 	frameKeepalive frameKind = 9
 	// frameSnapTurn: empty. The receiver is ready for the snapshot's header.
 	frameSnapTurn frameKind = 10
+	// frameRestPing is a ping after which the next frame may take up to maxRest longer.
+	frameRestPing frameKind = 11
 )
 
 // errFrame means that the received bytes are not a valid frame.

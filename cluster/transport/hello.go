@@ -80,6 +80,8 @@ type Hello struct {
 	SnapshotTurns bool
 	// FarLinks is true in the hello of a raft connection if the sender's build accepts ConnAppends, ConnRelay and ConnSnapshotSeries.
 	FarLinks bool
+	// Rests is true in the hello of a raft connection if the sender's build accepts frameRestPing.
+	Rests bool
 
 	// Remote and TLS come from the connection and are not sent. TLS is nil on a plain connection.
 	Remote net.Addr
@@ -104,6 +106,7 @@ const (
 	helloAcked
 	helloSnapshotTurns
 	helloFarLinks
+	helloRests
 )
 
 // errHello means that the received bytes are not a valid hello.
@@ -138,6 +141,9 @@ func (h *Hello) append(b []byte) []byte {
 	}
 	if h.FarLinks {
 		b = appendNumber(b, helloFarLinks, 1)
+	}
+	if h.Rests {
+		b = appendNumber(b, helloRests, 1)
 	}
 	return b
 }
@@ -177,6 +183,8 @@ func parseHello(b []byte) (h Hello, err error) {
 			h.SnapshotTurns = v != 0
 		case helloFarLinks:
 			h.FarLinks = v != 0
+		case helloRests:
+			h.Rests = v != 0
 		}
 		return true
 	})

@@ -23,7 +23,7 @@ func (t *Transport) ownHello(kind ConnKind, to identity.NodeID, dials bool) Hell
 	return Hello{
 		Acked: acked, Version: Version, Oldest: OldestVersion, Cluster: *t.cluster.Load(), Node: t.cfg.Self,
 		Boot: t.cfg.Boot, Life: t.cfg.Life, Name: t.cfg.Name, Feature: t.cfg.Feature, Format: t.cfg.Format,
-		SnapshotTurns: kind.carriesSnapshots(), FarLinks: kind == ConnRaft,
+		SnapshotTurns: kind.carriesSnapshots(), FarLinks: kind == ConnRaft, Rests: kind == ConnRaft,
 		Wall: t.cfg.Wall(), Dialled: dialled, Kind: kind,
 	}
 }

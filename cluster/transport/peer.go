@@ -39,6 +39,10 @@ type peer struct {
 	// arrival, or 0.
 	headroom, lastPing atomic.Int64
 
+	pinger       atomic.Pointer[pinger] // of the current connection; nil without one
+	allowedRest  atomic.Int64           // see Transport.AllowRest
+	excusedUntil atomic.Int64           // the monotonic time until which the peer's silence is due to a rest
+
 	// Only peer.loop uses these fields. nextSearch is the earliest monotonic time of the next search for a detour.
 	// reachable becomes true when a connection opens, and false when a dial times out.
 	nextSearch     time.Duration
@@ -128,7 +132,9 @@ func (p *peer) connectAndSend(via identity.NodeID) (connected bool, err error) {
 		defer p.closeOnceLinkWorks(conn)()
 	}
 	stopAppends := p.startAppends()
-	err = newConnWriter(p, conn).run()
+	w := newConnWriter(p, conn)
+	w.pings.mayRest = dialled.hello.Rests && via == direct // awaitDirectLink needs a detour's pongs
+	err = w.run()
 	stopAppends()
 	p.observeBreak(err)
 	p.t.metrics.disconnects.Inc()

@@ -41,6 +41,7 @@ type frameReader struct {
 	scratch [scratchBytes]byte
 	head    [headerSize]byte
 	batches []groupMessages
+	rest    time.Duration // the extra time that the next frame may take
 }
 
 // serveRaft receives messages until the connection breaks.
@@ -62,7 +63,7 @@ func (t *Transport) serveRaft(conn net.Conn, h Hello) {
 }
 
 func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.NodeID) error {
-	if err := conn.SetDeadline(time.Now().Add(t.allow(from, t.cfg.Timeout))); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(t.allow(from, t.cfg.Timeout) + fr.rest)); err != nil {
 		return err
 	}
 	h, crc, err := fr.readHeader(t.bodyLimit())
@@ -70,6 +71,7 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 		return err
 	}
 	t.markHeard(from)
+	fr.rest = 0
 	switch h.kind {
 	case frameMessages:
 		if h.size > fr.r.Buffered() { // the rest of the body is still in transit
@@ -84,6 +86,9 @@ func (t *Transport) serveFrame(conn net.Conn, fr *frameReader, from identity.Nod
 		t.metrics.framesReceived.Inc()
 		t.metrics.bytesReceived.Add(float64(headerSize + h.size))
 		t.deliver(from, batches)
+	case frameRestPing:
+		fr.rest = maxRest
+		fallthrough
 	case framePing:
 		return t.answerPing(conn, from, fr, h, crc)
 	case frameKeepalive:

@@ -20,30 +20,28 @@ type frameWriter struct {
 // connWriter writes the frames of one raft connection.
 type connWriter struct {
 	frameWriter
-	p         *peer
-	messages  []queuedMessage
-	pingTimer *time.Timer
-	lastPing  time.Duration // monotonic time of the last ping
-	readErr   chan error    // the result of readPongs
+	p        *peer
+	messages []queuedMessage
+	pings    *pinger
+	readErr  chan error // the result of readPongs
 }
 
 func newConnWriter(p *peer, conn net.Conn) *connWriter {
-	return &connWriter{
-		p: p, frameWriter: frameWriter{conn: conn},
-		pingTimer: time.NewTimer(p.t.cfg.Keepalive), readErr: make(chan error, 1),
-	}
+	return &connWriter{p: p, frameWriter: frameWriter{conn: conn}, pings: newPinger(p, conn), readErr: make(chan error, 1)}
 }
 
 // run writes until the connection breaks or the peer is shut down.
 func (s *connWriter) run() error {
 	stop := context.AfterFunc(s.p.ctx, s.close)
 	defer stop()
+	s.p.pinger.Store(s.pings)
+	defer s.p.pinger.Store(nil)
 	var reader sync.WaitGroup
 	reader.Go(func() { s.readErr <- s.readPongs() })
 	err := s.writeLoop()
-	s.pingTimer.Stop()
 	s.close()
 	reader.Wait()
+	s.pings.stop()
 	if errors.Is(err, net.ErrClosed) {
 		err = <-s.readErr // readPongs closed the connection and has the cause
 	}
@@ -75,7 +73,7 @@ func (s *connWriter) wait() error {
 	select {
 	case <-s.p.outbox.wakeup:
 		return nil
-	case <-s.pingTimer.C:
+	case <-s.pings.timer.C:
 		return s.sendPing()
 	case err := <-s.readErr:
 		s.readErr <- err // put the error back, because the run method may read it again
@@ -98,7 +96,7 @@ func (s *connWriter) drain() error {
 			return err
 		}
 		select {
-		case <-s.pingTimer.C:
+		case <-s.pings.timer.C:
 			if err := s.sendPing(); err != nil {
 				return err
 			}
@@ -116,11 +114,12 @@ func (s *connWriter) writeFrame() error {
 		return err
 	}
 	s.p.farness.sincePong.Add(int64(size))
+	s.pings.markUsed()
 	t := s.p.t
 	began := t.now()
-	if began-s.lastPing >= t.cfg.Keepalive {
+	if began-s.pings.sentAt >= t.cfg.Keepalive {
 		// A ping that shares this write causes no extra wake-up.
-		pieces = append(pieces, s.nextPing())
+		pieces = append(pieces, s.pings.next())
 		size += headerSize + pingBodySize
 	}
 	if err := s.write(pieces, size); err != nil {
@@ -170,16 +169,7 @@ func (s *frameWriter) writePieces(pieces [][]byte, size int) error {
 }
 
 func (s *connWriter) sendPing() error {
-	return s.write([][]byte{s.nextPing()}, headerSize+pingBodySize)
-}
-
-// nextPing returns a ping frame to send now, and schedules the following ping. That ping joins the
-// first frame after Keepalive, or is sent alone a quarter of Keepalive later.
-func (s *connWriter) nextPing() []byte {
-	t := s.p.t
-	s.lastPing = t.now()
-	s.pingTimer.Reset(t.cfg.Keepalive + t.cfg.Keepalive/4)
-	return appendPing(nil, framePing, t.ownPing(s.lastPing))
+	return s.write([][]byte{s.pings.next()}, headerSize+pingBodySize)
 }
 
 // readPongs reads pongs until an error occurs. It then closes the connection, to interrupt a
@@ -189,7 +179,7 @@ func (s *connWriter) readPongs() error {
 	t := s.p.t
 	buf := make([]byte, pingBodySize)
 	for {
-		if err := s.conn.SetReadDeadline(time.Now().Add(t.allow(s.p.node, t.cfg.Timeout))); err != nil {
+		if err := s.pings.awaitPong(); err != nil {
 			return err
 		}
 		kind, body, err := readFrame(s.conn, buf, pingBodySize)
@@ -202,6 +192,7 @@ func (s *connWriter) readPongs() error {
 		}
 		now := t.now()
 		s.p.recordPing(pong, now)
+		s.pings.recordPong(pong.mono)
 		s.p.clock.add(pong.mono, now, pong.wall, t.wallOffset(now))
 		s.p.observePong(now - pong.mono)
 		t.metrics.roundTrip.Observe((now - pong.mono).Seconds())

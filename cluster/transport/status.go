@@ -29,7 +29,7 @@ type PeerStatus struct {
 	Offset    time.Duration
 	RoundTrip time.Duration
 	// SinceHeard is the time since the last frame from the peer, on either raft connection. It is
-	// negative if there was none.
+	// negative if there was none. A rest does not count, so it is 0 while the connection rests.
 	SinceHeard time.Duration
 }
 
@@ -75,7 +75,7 @@ func (t *Transport) allow(n identity.NodeID, local time.Duration) time.Duration 
 	return distance.Allow(local, t.RoundTrip(n))
 }
 
-// SinceHeard returns the time since the last frame from a node. ok is false if there was none.
+// SinceHeard returns PeerStatus.SinceHeard. ok is false if there was no frame.
 func (t *Transport) SinceHeard(n identity.NodeID) (silence time.Duration, ok bool) {
 	s, ok := t.Peer(n)
 	return s.SinceHeard, ok && s.SinceHeard >= 0
@@ -107,15 +107,13 @@ func (t *Transport) Headroom(n identity.NodeID) (bytes int64, ok bool) {
 
 func (p *peer) status() PeerStatus {
 	p.mu.Lock()
-	s := PeerStatus{Node: p.node, Connected: p.connected, Err: p.err, SinceHeard: -1}
+	s := PeerStatus{Node: p.node, Connected: p.connected, Err: p.err}
 	if p.connected {
 		s.Via = p.via
 	}
 	p.mu.Unlock()
 	now := p.t.now()
-	if at := p.lastHeard.Load(); at != 0 {
-		s.SinceHeard = max(0, now-time.Duration(at))
-	}
+	s.SinceHeard = p.silence(now)
 	var wall int64
 	if wall, _, s.Measured = p.clock.read(now, staleAfterTimeouts*p.t.cfg.Timeout, p.t.wallOffset(now)); s.Measured {
 		s.Offset, s.RoundTrip = time.Duration(wall-p.t.cfg.Wall()), p.clock.roundTrip()

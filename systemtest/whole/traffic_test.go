@@ -112,7 +112,7 @@ func (x *tap) readGRPC(host string, dialler bool, kind http2.FrameType, flags ht
 
 // readTransport reads the frames of cluster/transport. A raft connection has whole frames in each write. Hellos and snapshots are skipped.
 func (x *tap) readTransport(host string, b []byte) {
-	const header, messages, ping, pong = 12, 1, 2, 3
+	const header, messages, ping, pong, restPing = 12, 1, 2, 3, 11
 	for len(b) >= header {
 		end := header + int(binary.BigEndian.Uint32(b))
 		if len(b) < end {
@@ -121,7 +121,7 @@ func (x *tap) readTransport(host string, b []byte) {
 		switch b[4] {
 		case messages:
 			x.readRaft(host, b[header+4:end])
-		case ping, pong:
+		case ping, pong, restPing:
 			x.sent[sender{host, "pings and pongs"}]++
 		}
 		b = b[end:]

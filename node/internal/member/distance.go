@@ -45,6 +45,7 @@ func (l lastLeaders) update(ofMeta leadership, partitions []leadership) map[iden
 // giveUpIfSilent aborts all calls and streams to a replaced leader that stays silent. An unreachable node does not close its connections.
 // Without the abort, forwarded calls would wait for their timeouts, and workers would keep capacity reserved for packets from that node.
 func (m *Member) giveUpIfSilent(n identity.NodeID) {
+	m.transport.MarkUsed(n) // a resting connection shows no silence
 	limit := distance.Allow(formerLeaderSilence, m.transport.RoundTrip(n))
 	silence, known := m.transport.SinceHeard(n)
 	if !known || !cadence.Sleep(m.ctx, limit-silence) {

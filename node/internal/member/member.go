@@ -89,6 +89,7 @@ func Open(cfg Config) (*Member, error) {
 		return nil, errors.Join(err, cfg.Listener.Close())
 	}
 	m.pool = peers.NewPool(cfg.dialTLS(), m.transport.DialPort, cfg.windows().Dial...)
+	m.pool.ReportUse(m.linkUser)
 	if err := m.startGossip(); err != nil {
 		m.Stop(context.Background())
 		return nil, err

@@ -38,6 +38,7 @@ func (m *Member) reconcile() {
 			m.transport.Connect(n.ID)
 		}
 	}
+	m.allowRests(v)
 	m.failIfRemoved(p, v)
 	m.failIfIncompatible(v)
 	// Delete first: a node has one replica per group, so the old one must be gone before its

@@ -54,7 +54,7 @@ func TestHelloDescribesThisNode(t *testing.T) {
 		}
 		h := <-hellos
 		testkit.Equal(t, "hello", h, transport.Hello{
-			Version: h.Version, Oldest: h.Oldest, Kind: h.Kind, FarLinks: true, Remote: h.Remote, Dialled: nodeID(2),
+			Version: h.Version, Oldest: h.Oldest, Kind: h.Kind, FarLinks: true, Rests: true, Remote: h.Remote, Dialled: nodeID(2),
 			Cluster: meta.ClusterID{9}, Node: nodeID(1), Boot: 5, Life: 77, Name: "n1", Feature: featureLevel, Format: storage.StateFormat, Wall: 12345, Acked: string(acked),
 		})
 		testkit.Equal(t, "headroom", fmt.Sprint(other.Headroom(nodeID(1))), "678 true")

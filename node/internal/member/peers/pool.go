@@ -58,6 +58,7 @@ type Pool struct {
 	options []grpc.DialOption
 	tls     *tls.Config
 	dial    Dial
+	user    func(node string) func() // see ReportUse; may be nil
 
 	mu     sync.Mutex
 	conns  map[connKey]*grpc.ClientConn
@@ -128,6 +129,9 @@ func (p *Pool) Conn(node, addr string) (*grpc.ClientConn, error) {
 	options := p.options
 	if node != "" {
 		options = slices.Concat(options, withAddressee(node))
+		if p.user != nil {
+			options = append(options, withUseReports(p.user(node))...)
+		}
 	}
 	c, err := grpc.NewClient("passthrough:///"+addr, options...)
 	if err != nil {
