@@ -26,7 +26,8 @@ type deadPlace struct {
 	after     []byte
 }
 
-var refusedCursor = refuse.Invalid("cursor", "is not one that this list returned")
+// RefusedCursor refuses a cursor of dead letters that is malformed, or belongs to another query.
+var RefusedCursor = refuse.Invalid("cursor", "is not one that this list returned")
 
 // deadLetterRange returns the group of a query, and the position at which it starts.
 func (h *Handler) deadLetterRange(q *DeadLetterQuery) (g repository.GroupID, c deadCursor, err error) {
@@ -48,7 +49,7 @@ func (h *Handler) deadLetterRange(q *DeadLetterQuery) (g repository.GroupID, c d
 	}
 	c.places = slices.DeleteFunc(c.places, func(x deadPlace) bool { return c.single && !c.layout.Descends(x.partition, first) })
 	if c.isDone() {
-		return 0, c, refusedCursor
+		return 0, c, RefusedCursor
 	}
 	return g, c, nil
 }
@@ -60,7 +61,7 @@ func (c *deadCursor) parse(text string) error {
 		after, errKey := hex.DecodeString(key)
 		switch {
 		case !ok || errID != nil || errKey != nil || partition.ID(id) >= c.layout.AfterSplit().End() || len(c.places) >= c.layout.Count():
-			return refusedCursor
+			return RefusedCursor
 		case partition.ID(id) >= c.layout.End(): // this node has not heard of the latest split yet
 			return refuse.NotLeader
 		}
@@ -69,6 +70,19 @@ func (c *deadCursor) parse(text string) error {
 		}
 	}
 	return nil
+}
+
+// CursorPartitions returns the live partitions in which a cursor continues. There is at least one, and the first is the current one.
+// The error is RefusedCursor, or refuse.NotLeader if the cursor is of a newer layout.
+func CursorPartitions(l partition.Layout, cursor string) (ids []repository.PartitionID, err error) {
+	c := deadCursor{layout: l}
+	if err := c.parse(cursor); err != nil {
+		return nil, err
+	}
+	for _, x := range c.places {
+		ids = append(ids, x.partition)
+	}
+	return ids, nil
 }
 
 // SkipPartition returns the cursor that leaves out the rest of the live partition in which a cursor continues. It is empty at the end.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -109,27 +108,22 @@ func (r *Router) forEachDeadPage(ctx context.Context, q *query.DeadLetterQuery, 
 // firstCursor is the start of the first range of hashes. It stays valid when partition 0 is split.
 const firstCursor = "0."
 
-var refusedCursor = refuse.Invalid("cursor", "is not one that this list returned")
-
 // cursorPartition returns the live partition in which a cursor continues. The cursor may be empty if there is a repository.
-// A cursor begins with a partition's id. If that partition has been split since, its heirs continue (actors/query, deadCursor).
 func (r *Router) cursorPartition(ctx context.Context, repo, cursor string) (repository.PartitionID, error) {
 	t := r.table.Load()
 	own := t.partitionOf(namespace.FromContext(ctx).ID, []byte(repo))
 	if cursor == "" {
 		return own, nil
 	}
-	text, _, _ := strings.Cut(cursor, ".")
-	n, err := strconv.ParseUint(text, 10, 16)
-	switch id := repository.PartitionID(n); {
-	case err != nil || id >= t.layout.AfterSplit().End():
-		return 0, refusedCursor
-	case id >= t.layout.End(): // this node has not heard of the latest split yet
+	switch ids, err := query.CursorPartitions(t.layout, cursor); {
+	case errors.Is(err, refuse.NotLeader): // this node has not heard of the latest split yet
 		return 0, refusedLeaderless
+	case err != nil:
+		return 0, err
 	case repo == "":
-		return t.layout.Heirs(id)[0], nil
-	case !t.layout.Descends(own, id):
-		return 0, refusedCursor
+		return ids[0], nil
+	case !slices.Contains(ids, own):
+		return 0, query.RefusedCursor
 	}
 	return own, nil
 }
@@ -199,7 +193,7 @@ func (r *Router) CountDead(ctx context.Context, q query.DeadLetterQuery) (*wayst
 	out, tally := &waystationv1.CountDeadLettersResponse{}, errorgroup.Tally{}
 	for begun := time.Now(); q.Cursor != "" && time.Since(begun) < deadStepTime; {
 		at, err := r.cursorPartition(ctx, q.Repo, q.Cursor)
-		if errors.Is(err, refusedCursor) {
+		if errors.Is(err, query.RefusedCursor) {
 			return nil, refuse.Invalid("cursor", "is not one that this count returned")
 		} else if err != nil {
 			return nil, err

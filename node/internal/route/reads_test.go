@@ -93,7 +93,7 @@ func TestReadsKeepEveryField(t *testing.T) {
 func TestDeadLetterCallsKeepEveryField(t *testing.T) {
 	atEitherLeader(t, func(t *testing.T, c *stubCluster, n *stubNode, repo string) {
 		q := filled[query.DeadLetterQuery]()
-		q.Repo, q.Reason, q.Limit, q.Cursor = repo, "expired", 1000, fmt.Sprint(c.r.table.Load().partitionOf(0, []byte(repo)), ".x")
+		q.Repo, q.Reason, q.Limit, q.Cursor = repo, "expired", 1000, fmt.Sprint(c.r.table.Load().partitionOf(0, []byte(repo)), ".aa")
 		q.Errors.ErrorGroup, q.Errors.Text = "f6403bd2fc0a7edf", "why"
 		x := &waystationv1.DeadLetter{RepoId: repo, Sequence: 2, Reason: "expired", LastError: "why", Packet: &waystationv1.CodePacket{RepoId: repo}}
 		want := &waystationv1.ListDeadLettersResponse{Dead: []*waystationv1.DeadLetter{x}, Cursor: "2.y"}
@@ -150,7 +150,7 @@ func TestDeadLetterPagesSpanPartitions(t *testing.T) {
 			"bytes add up":       {[]any{deadPage{[]*waystationv1.DeadLetter{half}, "1."}, deadPage{[]*waystationv1.DeadLetter{{}, half, {}}, "2."}}, 1, "1."},
 			"beyond the limit":   {[]any{deadPage{small, "1."}, deadPage{make([]*waystationv1.DeadLetter, 51), "2."}}, 101, "2."},
 			"one large letter":   {[]any{deadPage{nil, "1."}, deadPage{large, ""}}, 1, ""},
-			"no progress":        {[]any{deadPage{small, "0.x"}, deadPage{nil, "0.y"}}, 50, "0.y"},
+			"no progress":        {[]any{deadPage{small, "0.aa"}, deadPage{nil, "0.bb"}}, 50, "0.bb"},
 			"a cursor goes back": {[]any{deadPage{nil, "1."}, deadPage{small, "0."}}, 50, "0."},
 		} {
 			c.a.replies.add(x.pages...)
@@ -164,9 +164,9 @@ func TestDeadLetterPagesSpanPartitions(t *testing.T) {
 			}
 		}
 		for since, until := range map[int64]int64{0: 5000, 6000: 6000} {
-			c.a.replies.add(query.DeadLetterProgress{Examined: 4, Count: 1, Next: "1."}, query.DeadLetterProgress{Examined: 996, Count: 2, Next: "1.x"})
+			c.a.replies.add(query.DeadLetterProgress{Examined: 4, Count: 1, Next: "1."}, query.DeadLetterProgress{Examined: 996, Count: 2, Next: "1.aa"})
 			done, _ := d.RedriveOrDiscard(t.Context(), query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, SinceMs: since}})
-			testkit.Equal(t, "sums", done, query.DeadLetterProgress{Examined: 1000, Count: 3, Next: "1.x"})
+			testkit.Equal(t, "sums", done, query.DeadLetterProgress{Examined: 1000, Count: 3, Next: "1.aa"})
 			c.a.calls.expect(t, "orders",
 				query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 1000, Cursor: "0.", SinceMs: since, UntilMs: until}},
 				query.DeadLetterCommand{DeadLetterQuery: query.DeadLetterQuery{Limit: 996, Cursor: "1.", SinceMs: since, UntilMs: until}})
