@@ -182,13 +182,10 @@ func (s Split) LastErase(parent Reader) (uint64, error) {
 }
 
 // SealIndex returns the index of the parent's seal, or 0.
-func (s Split) SealIndex(parent Reader) (index uint64, err error) {
-	keys := record.Keys{Partition: s.Parent}
-	_, err = lookUp(parent, keys.Meta(record.MetaSealed), func(v []byte) (err error) {
-		index, err = record.DecodeIndex(v[:min(len(v), 8)])
-		return err
-	})
-	return index, err
+func (s Split) SealIndex(parent Reader) (uint64, error) {
+	keys, seal := record.Keys{Partition: s.Parent}, record.Seal{}
+	_, err := lookUp(parent, keys.Meta(record.MetaSealed), seal.Decode)
+	return seal.Index, err
 }
 
 // keyAfter returns the lowest key above the given one, in new memory.
