@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/internal/plaintext"
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // Validate returns all errors in c, joined. Each names its flag and what to do. It changes nothing
@@ -153,7 +154,7 @@ func (v *validator) cluster(c *Config) {
 		v.fail("cluster-name", "%q: want 1 to 64 printable characters", c.ClusterName)
 	}
 	v.join(c)
-	checkRange(v, "partitions", c.Partitions, 1, 1024)
+	checkRange(v, "partitions", c.Partitions, 1, partition.MaxCount)
 	if c.Replication != 1 && c.Replication != 3 && c.Replication != 5 {
 		v.fail("replication", "%d: want 1, 3 or 5; an even number tolerates no more failures than the odd number below it", c.Replication)
 	}
