@@ -202,7 +202,7 @@ func (c *Init) validate() error {
 		return fmt.Errorf("%w: level %d: the first node runs at %d to %d",
 			ErrFeature, c.FeatureLevel, c.Node.Features.Min, c.Node.Features.Max)
 	}
-	return c.Node.validate()
+	return c.Node.Validate()
 }
 
 func (c *OpenProducer) validate() error {

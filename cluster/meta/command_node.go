@@ -50,8 +50,8 @@ func readSetNodeState(d *decoder) Command {
 	return &SetNodeState{Node: d.id(), State: NodeState(d.Byte())}
 }
 
-func (c *JoinNode) validate() error  { return c.Node.validate() }
-func (c *StartNode) validate() error { return c.Node.validate() }
+func (c *JoinNode) validate() error  { return c.Node.Validate() }
+func (c *StartNode) validate() error { return c.Node.Validate() }
 
 func (c *SetNodeState) validate() error {
 	if c.State < NodeActive || c.State > NodeRemoved {

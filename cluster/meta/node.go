@@ -124,7 +124,8 @@ const (
 	maxVersion  = 128
 )
 
-func (n *Node) validate() error {
+// Validate returns an ErrInvalid if the record cannot be stored.
+func (n *Node) Validate() error {
 	switch {
 	case n.ID.IsZero():
 		return fmt.Errorf("%w: node id: must not be zero", ErrInvalid)

@@ -57,6 +57,19 @@ type RebootstrapResult struct {
 	NamespaceNames map[namespace.ID]string
 }
 
+// ClusterIn returns the cluster's own record among meta's records.
+func ClusterIn(records []Record) (Cluster, error) {
+	for _, r := range records {
+		if len(r.Key) >= 3 && r.Key[2] == tableCluster {
+			c, err := parseCluster(r.Value)
+			return c, wrapCorrupt(r.Key, "record", err)
+		}
+	}
+	return Cluster{}, errNoClusterRecord
+}
+
+var errNoClusterRecord = fmt.Errorf("%w: there is no cluster among the records", ErrInvalid)
+
 // Rebootstrap computes the meta records of a cluster that continues from the records old, sorted by
 // key. The namespaces, consumer groups, producers, keys, audit, partition count and hash seed are kept.
 func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error) {
@@ -68,7 +81,7 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	}
 	c := &b.out.Cluster
 	if c.ID.IsZero() {
-		return RebootstrapResult{}, fmt.Errorf("%w: there is no cluster among the records", ErrInvalid)
+		return RebootstrapResult{}, errNoClusterRecord
 	}
 	if !how.Cluster.IsZero() {
 		c.ID = how.Cluster
@@ -89,7 +102,7 @@ func Rebootstrap(old []Record, how RebootstrapOptions) (RebootstrapResult, error
 	n := how.Node
 	n.State, n.ChangedMs = NodeActive, how.NowMs
 	n.JoinedMs = cmp.Or(n.JoinedMs, how.NowMs)
-	if err := n.validate(); err != nil {
+	if err := n.Validate(); err != nil {
 		return RebootstrapResult{}, err
 	}
 	if how.Why != "" {

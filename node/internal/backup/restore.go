@@ -96,13 +96,11 @@ func (t *restoreTarget) build(ctx context.Context, m *Manifest, node meta.Node) 
 	if err != nil {
 		return c, err
 	}
-	how := meta.RebootstrapOptions{Name: t.options.Cluster, Node: node, Applied: metaAt.Index, NowMs: time.Now().UnixMilli()}
-	_, _ = rand.Read(how.Cluster[:]) // documented never to fail
-	made, err := meta.Rebootstrap(old, how)
-	if err != nil {
+	before, err := meta.ClusterIn(old)
+	if err = errors.Join(err, node.Validate()); err != nil { // Rebootstrap would refuse a bad name only after all the copying
 		return c, err
 	}
-	parts, err := t.planPartitions(m, &made.Cluster)
+	parts, err := t.planPartitions(m, &before)
 	if err != nil {
 		return c, err
 	}
@@ -116,8 +114,10 @@ func (t *restoreTarget) build(ctx context.Context, m *Manifest, node meta.Node) 
 	if err := parts.divide(); err != nil {
 		return c, err
 	}
-	how.Splits = uint16(parts.layout.Splits)
-	if made, err = meta.Rebootstrap(old, how); err != nil { // again, because the layout is final only now
+	how := meta.RebootstrapOptions{Name: t.options.Cluster, Node: node, Applied: metaAt.Index, NowMs: time.Now().UnixMilli(), Splits: uint16(parts.layout.Splits)}
+	_, _ = rand.Read(how.Cluster[:]) // documented never to fail
+	made, err := meta.Rebootstrap(old, how)
+	if err != nil {
 		return c, err
 	}
 	c.Cluster = made.Cluster
