@@ -139,7 +139,7 @@ func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wai
 }
 
 // Pick returns the given address if its node is healthy and near. Otherwise it returns a healthy, near node as a substitute. Different
-// addresses get different substitutes where possible. If no node is healthy, Pick returns a node that at least answers probes.
+// addresses get different substitutes where possible. If no node is healthy, Pick prefers a node that has not just failed, and then one that answers probes.
 func (m *Monitor) Pick(usual string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -162,7 +162,12 @@ func (m *Monitor) Pick(usual string) string {
 			best = o
 		}
 	}
-	return cmp.Or(best, n).addr
+	// A late probe may only mean a busy machine, so it weighs less than a call that has just failed.
+	late := slices.IndexFunc(m.nodes, func(o *node) bool { return o.state != down && !o.isSilent() && !now.Before(o.avoidUntil) })
+	if best = cmp.Or(best, n); late >= 0 && now.Before(best.avoidUntil) {
+		best = m.nodes[late]
+	}
+	return best.addr
 }
 
 // near returns the near nodes that are healthy, and the longest round trip that counts as near.

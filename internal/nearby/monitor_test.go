@@ -3,6 +3,7 @@ package nearby_test
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,5 +59,36 @@ func TestNodeThatIsNotReadyIsLeftUnlessAllAre(t *testing.T) {
 			time.Sleep(3 * time.Second) // the bubble's clock
 			testkit.Equal(t, "pick, should leave", testkit.Values(m.Pick("a:1"), m.ShouldLeave("a:1")), testkit.Values(step.pick, step.leave))
 		}
+	})
+}
+
+func TestLateProbeDoesNotLeadBackToAFailedNode(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		var hangs atomic.Bool
+		port, server := bufconn.Listen(1<<16), grpc.NewServer()
+		healthv1.RegisterHealthServer(server, health.NewServer())
+		go server.Serve(port)
+		defer server.Stop()
+		m := nearby.New([]string{"a:1", "b:1"}, func(addr string) []grpc.DialOption {
+			return []grpc.DialOption{
+				grpc.WithTransportCredentials(insecure.NewCredentials()),
+				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return port.DialContext(ctx) }),
+				grpc.WithUnaryInterceptor(func(ctx context.Context, method string, q, a any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+					if addr == "b:1" && hangs.Load() {
+						<-ctx.Done()
+					}
+					return invoke(ctx, method, q, a, cc, opts...)
+				}),
+			}
+		})
+		defer m.Close()
+		m.Await(t.Context(), "b:1")
+		time.Sleep(100 * time.Millisecond) // the bubble's clock; the second probes begin at 200 ms
+		hangs.Store(true)
+		m.Avoid("a:1")
+		time.Sleep(800 * time.Millisecond)
+		testkit.Prints(t, "while the probe is late", "b:1 b:1", m.Pick("a:1"), m.Pick("b:1"))
+		time.Sleep(time.Second)
+		testkit.Prints(t, "once the node is silent", "a:1 a:1", m.Pick("a:1"), m.Pick("b:1"))
 	})
 }

@@ -114,8 +114,13 @@ class Nodes:
         """Return the address of a near node. Prefer a node that has never failed, or that failed longest ago."""
         if len(self._addresses) == 1:
             return self._addresses[0]
-        answering = [at for at in self._addresses if self[at].state is not _State.DOWN and not self[at].overdue]
-        return min(self._near()[0] or answering or self._addresses, key=lambda address: self[address].failed_at)
+        recently = monotonic() - _AVOID_TIME
+        running = [at for at in self._addresses if self[at].state is not _State.DOWN]
+        # A late probe may only mean a busy machine, so it weighs less than a request that has just failed.
+        return min(
+            self._near()[0] or running or self._addresses,
+            key=lambda at: (self[at].failed_at >= recently, self[at].overdue, self[at].failed_at),
+        )
 
     def _near(self) -> tuple[list[str], float]:
         """Return the healthy nodes that are about as fast as the fastest, and the round-trip limit for that."""
