@@ -42,7 +42,7 @@ export declare class Nodes {
     /** `ask` probes one address, and never rejects. */
     constructor(addresses: readonly string[], ask: (address: string, signal: AbortSignal) => Promise<NodeState>);
     at(address: string): Node;
-    /** Returns the address of the first near, healthy node. The search starts at index `from`. If no node qualifies, it prefers a node that answers. */
+    /** Returns the address of the first near, healthy node. The search starts at index `from`. If no node qualifies, it prefers a node that has not just failed. */
     pick(from: number): string;
     /** Prefers any other node to this address for a few seconds. */
     avoid(address: string): void;

@@ -104,14 +104,19 @@ export class Nodes {
             this.known.set(address, (node = new Node(address)));
         return node;
     }
-    /** Returns the address of the first near, healthy node. The search starts at index `from`. If no node qualifies, it prefers a node that answers. */
+    /** Returns the address of the first near, healthy node. The search starts at index `from`. If no node qualifies, it prefers a node that has not just failed. */
     pick(from) {
         if (this.addresses.length === 1)
             return this.addresses[0];
         const { all, nearLimitMs } = this;
         const inTurn = [...all.slice(from), ...all.slice(0, from)];
         const near = inTurn.find((node) => node.inOrder && node.roundTripMs <= nearLimitMs);
-        return (near ?? inTurn.find((node) => node.state !== "down" && !node.overdue) ?? inTurn[0]).address;
+        if (near)
+            return near.address;
+        // A late probe may only mean a busy machine, so it weighs less than a request that has just failed.
+        const running = inTurn.filter((node) => node.state !== "down");
+        const unfailed = running.filter((node) => performance.now() >= node.avoidUntil);
+        return (unfailed.find((node) => !node.overdue) ?? unfailed[0] ?? running.find((node) => !node.overdue) ?? inTurn[0]).address;
     }
     /** Prefers any other node to this address for a few seconds. */
     avoid(address) {
