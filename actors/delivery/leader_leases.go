@@ -67,7 +67,7 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	pl.leases, pl.serving = leases, true
 	now := pl.service.mono()
 	for _, l := range leases {
-		l.adoptedAt = max(now, 1)
+		l.markResumed(now)
 		pl.deadlines.Set(&l.deadline, l.restart(now))
 	}
 	revoked := pl.earlyRevocations

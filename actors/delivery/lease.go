@@ -29,7 +29,7 @@ type openLease struct {
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
 	expiresAt atomic.Int64               // in ns on the monotonic clock
-	adoptedAt time.Duration              // when the current term took the lease over; 0 if that term granted it. Guarded by leader.mu
+	resumedAt atomic.Int64               // the same clock at the last election or reconnect since the grant; 0 without one
 
 	next, prev *openLease // the session's list; s.mu guards the fields up to hold
 	linked     bool
@@ -173,7 +173,7 @@ func (l *openLease) refundable(unstarted uint32) uint32 {
 }
 
 // expiry returns the command that ends an expired lease. The command counts an attempt only if the worker has
-// received at least one of the unsettled packets, and the cluster is not to blame. The caller holds leader.mu.
+// received at least one of the unsettled packets, and the cluster is not to blame.
 func (l *openLease) expiry() repository.Settle {
 	excused := l.wasLostInOutage()
 	l.mu.Lock()
@@ -185,12 +185,16 @@ func (l *openLease) expiry() repository.Settle {
 	return s
 }
 
-// wasLostInOutage reports whether the worker has probably given the lease up because the partition had no leader to renew it. The worker
-// then lives, but is silent about the lease after the election. A renewal or settlement that was already on its way may still restart
-// the lease once. A worker that is gone is not excused, because its packet may have crashed the worker together with the node.
+// wasLostInOutage reports whether the lease has probably run out because the partition had no leader, or the worker had no stream. The
+// worker then lives, but has given the lease up, or has not received it again in time. A renewal or settlement right after the outage may
+// still restart the lease once. A worker that is gone is not excused, because its packet may have crashed it together with the node.
 func (l *openLease) wasLostInOutage() bool {
-	return l.adoptedAt != 0 && time.Duration(l.expiresAt.Load())-l.adoptedAt < l.length()+l.length()/4 && l.s.isConnected()
+	resumedAt := l.resumedAt.Load()
+	return resumedAt != 0 && time.Duration(l.expiresAt.Load()-resumedAt) < l.length()+l.length()/4 && l.s.isConnected()
 }
+
+// markResumed records the end of an outage.
+func (l *openLease) markResumed(now time.Duration) { l.resumedAt.Store(max(int64(now), 1)) }
 
 // endExpired ends a lease whose expiry was applied. The packets that the worker holds keep using
 // its credit until the worker is heard from, so that a hung worker gets no more.

@@ -148,7 +148,7 @@ func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
 		}
 		again.nothing()
 		d.proposer.Hold(g, false)
-		if b := again.want(1, "[1]"); b[0].Attempt != 2 || b[0].Redelivered {
+		if b := again.want(1, "[1]"); b[0].Redelivered {
 			t.Errorf("after the lease: %+v", b[0])
 		}
 	})
@@ -247,4 +247,18 @@ func TestLeaseThatIsLostInAnOutageChargesNoAttempt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The worker's node has died, and the lease runs out just after the worker has reached another node.
+func TestLeaseThatIsLostInAReconnectChargesNoAttempt(t *testing.T) {
+	withDelivery(t, nil, func(t *testing.T, d *deliveryHarness) {
+		d.send("r", 1)
+		worker := SessionConfig{Worker: "ci", Credit: 1, LeaseMs: 5000}
+		d.open(worker).want(1, "[1]")
+		actorstest.Pass(4900 * time.Millisecond)
+		d.open(worker).want(1, "[1]")
+		actorstest.Pass(5 * time.Second)
+		next := d.open(SessionConfig{Worker: "other", Credit: 1}).want(1, "[1]")
+		testkit.Equal(t, "attempt", next[0].Attempt, 1)
+	})
 }

@@ -115,6 +115,9 @@ func (s *session) attach(h *Connection, cfg *SessionConfig) {
 		held := l.batch.Rewind()
 		l.redelivered = true
 		l.mu.Unlock()
+		if !h.pull { // each pull is a new connection, also without an outage
+			l.markResumed(now)
+		}
 		if held > 0 {
 			holds.add(l, h)
 		}
