@@ -2,8 +2,8 @@ package placement
 
 import (
 	"fmt"
-	"strings"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/waystation/waystation/cluster/identity"
