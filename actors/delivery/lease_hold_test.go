@@ -148,7 +148,7 @@ func TestLeaseThatRanOutIsNotGivenAgain(t *testing.T) {
 		}
 		again.nothing()
 		d.proposer.Hold(g, false)
-		if b := again.want(1, "[1]"); b[0].Redelivered {
+		if b := again.want(1, "[1]"); b[0].Attempt != 1 || b[0].Redelivered { // the lease expired right after a reconnect
 			t.Errorf("after the lease: %+v", b[0])
 		}
 	})
@@ -217,7 +217,7 @@ func TestNewSessionAsksForNoRound(t *testing.T) {
 	})
 }
 
-// A worker gives a lease up if it cannot renew it in time. That is no failure of the packet, unless the worker is gone or fails later.
+// A worker abandons a lease that it cannot renew in time. The expiry counts an attempt only if the worker has disconnected, or renews later.
 func TestLeaseThatIsLostInAnOutageChargesNoAttempt(t *testing.T) {
 	const length = 6 * time.Second
 	for name, c := range map[string]struct {
