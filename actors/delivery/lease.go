@@ -185,9 +185,9 @@ func (l *openLease) expiry() repository.Settle {
 	return s
 }
 
-// wasLostInOutage reports whether the lease has probably run out because the partition had no leader, or the worker had no stream. The
-// worker then lives, but has given the lease up, or has not received it again in time. A renewal or settlement right after the outage may
-// still restart the lease once. A worker that is gone is not excused, because its packet may have crashed it together with the node.
+// wasLostInOutage reports whether the lease has probably expired because the partition had no leader, or the worker had no stream.
+// The extra quarter of the lease's length allows for a renewal or settlement that arrives right after the outage. The result is
+// false for a disconnected worker, because the packet may have crashed both the worker and the node.
 func (l *openLease) wasLostInOutage() bool {
 	resumedAt := l.resumedAt.Load()
 	return resumedAt != 0 && time.Duration(l.expiresAt.Load()-resumedAt) < l.length()+l.length()/4 && l.s.isConnected()

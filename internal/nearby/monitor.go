@@ -139,7 +139,8 @@ func (m *Monitor) pendingMeasurement(usual string) (changed <-chan struct{}, wai
 }
 
 // Pick returns the given address if its node is healthy and near. Otherwise it returns a healthy, near node as a substitute. Different
-// addresses get different substitutes where possible. If no node is healthy, Pick prefers a node that has not just failed, and then one that answers probes.
+// addresses get different substitutes where possible. If no node is healthy, Pick prefers nodes without a recent failed call.
+// Among those, it prefers nodes that answer probes.
 func (m *Monitor) Pick(usual string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
