@@ -67,6 +67,7 @@ func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	pl.leases, pl.serving = leases, true
 	now := pl.service.mono()
 	for _, l := range leases {
+		l.markResumed(now)
 		pl.startDeadlineLocked(l, now+l.inheritedTime())
 		l.mu.Lock()
 		l.promisedMs = min(l.promisedMs, l.wallEndMs())

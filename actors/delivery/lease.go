@@ -35,6 +35,7 @@ type openLease struct {
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
 	expiresAt atomic.Int64               // in ns on the monotonic clock
+	resumedAt atomic.Int64               // the same clock at the last election or reconnect since the grant; 0 without one
 
 	next, prev *openLease // the session's list; s.mu guards the fields up to hold
 	linked     bool
@@ -184,18 +185,30 @@ func (l *openLease) refundable(unstarted uint32) uint32 {
 }
 
 // expiry returns the command that ends an expired lease. The command counts an attempt only if the worker has
-// received at least one of the unsettled packets. The caller holds the leader's lock.
+// received at least one of the unsettled packets, and the cluster is not to blame. The caller holds the leader's lock.
 func (l *openLease) expiry() repository.Settle {
+	excused := l.times == nil && l.wasLostInOutage() // a stored end does not depend on the worker's connection
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.refundable(l.batch.Unstarted())}
-	if !l.redelivered && l.batch.NoneDelivered() {
+	if excused || !l.redelivered && l.batch.NoneDelivered() {
 		s.Kind = repository.SettleRelease
 	} else if l.times != nil {
 		s.Failed = l.batch.LastReceived()
 	}
 	return s
 }
+
+// wasLostInOutage reports whether the lease has probably expired because the partition had no leader, or the worker had no stream.
+// The extra quarter of the lease's length allows for a renewal or settlement that arrives right after the outage. The result is
+// false for a disconnected worker, because the packet may have crashed both the worker and the node.
+func (l *openLease) wasLostInOutage() bool {
+	resumedAt := l.resumedAt.Load()
+	return resumedAt != 0 && time.Duration(l.expiresAt.Load()-resumedAt) < l.length()+l.length()/4 && l.s.isConnected()
+}
+
+// markResumed records the end of an outage.
+func (l *openLease) markResumed(now time.Duration) { l.resumedAt.Store(max(int64(now), 1)) }
 
 // endExpired ends a lease whose expiry was applied. The packets that the worker holds keep using
 // its credit until the worker is heard from, so that a hung worker gets no more. That does
