@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/testkit"
 )
 
@@ -59,6 +60,7 @@ func TestEverySettingSurvivesARestart(t *testing.T) {
 		Group     GroupConfig
 	}
 	fillDistinct(reflect.ValueOf(&want).Elem(), new(int))
+	want.Group.OnExpiry = record.ExpiryDelete // it has no value 2
 	r := newReplica(t, Options{})
 	r.apply(1, entry(1, func(e *EntryBuilder) { e.AddConfigure(&want.Partition); e.AddSetGroup(&want.Group) }))
 	r.restart()

@@ -916,8 +916,8 @@ type Receipt struct {
 	DeadGroup    string `protobuf:"bytes,6,opt,name=dead_group,json=deadGroup,proto3" json:"dead_group,omitempty"`
 	DeadSequence uint64 `protobuf:"varint,7,opt,name=dead_sequence,json=deadSequence,proto3" json:"dead_sequence,omitempty"`
 	// Withdrawn is set if this is a duplicate of a packet that was withdrawn. Resending does not restore that packet. The
-	// text starts with the cause: cancelled, erased, purged, skipped (by a seek) or discarded. After a colon, it explains
-	// how to send the packet again.
+	// text starts with the cause: cancelled, erased, purged, skipped (by a seek), discarded or expired. After a colon, it
+	// explains how to send the packet again.
 	Withdrawn     string `protobuf:"bytes,8,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3154,7 +3154,7 @@ type PacketResult struct {
 	// ExpiresAt is when the result expires, by the cluster's clock.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// Reason, attempts and last_error are as in DeadLetter, if state is dead. If the packet was withdrawn from this group
-	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek) or discarded.
+	// only, state is cancelled, and reason is cancelled, purged, skipped (by a seek), discarded or expired.
 	Reason    string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attempts  uint32 `protobuf:"varint,8,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	LastError string `protobuf:"bytes,9,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`

@@ -185,14 +185,9 @@ func raisePartitionLevels(ctx context.Context, partitions []*actors.Partition, l
 
 var _ api.Levels = (*Admin)(nil)
 
-// EnableUnordered implements api.Levels.
-func (a *Admin) EnableUnordered(ctx context.Context) error {
-	return a.requireLevel(ctx, meta.FeatureCostly, "an unordered packet")
-}
-
-// EnableForgetting implements api.Levels.
-func (a *Admin) EnableForgetting(ctx context.Context) error {
-	return a.requireLevel(ctx, meta.FeatureQueues, "a packet with id_window or forget_idle")
+// EnableLevel implements api.Levels.
+func (a *Admin) EnableLevel(ctx context.Context, level uint32, feature string) error {
+	return a.requireLevel(ctx, level, feature)
 }
 
 // CheckNextSupport fails if a node is too old to publish the follow-up packets of a settlement. It does not require the feature level,
@@ -203,9 +198,4 @@ func (a *Admin) CheckNextSupport() error {
 		return nil
 	}
 	return checkSupport(v, meta.FeatureCostly, "a settlement with next packets")
-}
-
-// EnableRenewalLengths implements api.Levels.
-func (a *Admin) EnableRenewalLengths(ctx context.Context) error {
-	return a.requireLevel(ctx, meta.FeatureQueues, "a renewal with a length")
 }

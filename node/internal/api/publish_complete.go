@@ -14,14 +14,10 @@ import (
 
 // Levels is an optional interface of a Cluster. It handles the features that nodes with an older version lack.
 type Levels interface {
-	// EnableUnordered returns once the cluster's feature level supports unordered packets.
-	EnableUnordered(ctx context.Context) error
-	// EnableForgetting returns once the cluster's feature level supports id_window and forget_idle.
-	EnableForgetting(ctx context.Context) error
+	// EnableLevel returns once the cluster is at the feature level. A refusal names the feature that needs the level.
+	EnableLevel(ctx context.Context, level uint32, feature string) error
 	// CheckNextSupport fails while a node runs a version that would ignore the follow-up packets in a settlement. It does not block.
 	CheckNextSupport() error
-	// EnableRenewalLengths returns once the cluster's feature level supports renewals with a length.
-	EnableRenewalLengths(ctx context.Context) error
 }
 
 // completeFrame sets the derived fields of each packet: the id, and the repository name of an unordered packet. It must
@@ -44,20 +40,19 @@ func needsCompletion(p *wire.Packet) bool {
 // needsForgetting reports whether p has a valid id_window, or forget_idle. An invalid window is refused later.
 func needsForgetting(p *wire.Packet) bool { return p.ForgetIdle || wire.IsIDWindow(p.IDWindowMs) }
 
-// enableOnce returns a function that raises the feature level at its first call, and then repeats the result.
-func (c *Calls) enableOnce(ctx context.Context, enable func(Levels, context.Context) error) func() error {
-	return sync.OnceValue(func() error {
-		if levels, ok := c.cluster.(Levels); ok {
-			if err := enable(levels, ctx); err != nil {
-				return refuse.OrUnavailable(err)
-			}
+// enableLevel is Levels.EnableLevel, with an error that a client can be sent.
+func (c *Calls) enableLevel(ctx context.Context, level uint32, feature string) error {
+	if levels, ok := c.cluster.(Levels); ok {
+		if err := levels.EnableLevel(ctx, level, feature); err != nil {
+			return refuse.OrUnavailable(err)
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 func (c *Calls) completePackets(ctx context.Context, f *actors.Frame, sink actors.Sink) bool {
-	enable, enableForgetting := c.enableOnce(ctx, Levels.EnableUnordered), c.enableOnce(ctx, Levels.EnableForgetting)
+	enable := sync.OnceValue(func() error { return c.enableLevel(ctx, wire.LevelCostly, "an unordered packet") })
+	enableForgetting := sync.OnceValue(func() error { return c.enableLevel(ctx, wire.LevelQueues, "a packet with id_window or forget_idle") })
 	return FilterFrame(f, sink, func(p *wire.Packet) *refuse.Refusal {
 		if needsForgetting(p) { // also for a forwarded packet, because an old node forwards these fields without knowing them
 			if err := enableForgetting(); err != nil {

@@ -15,7 +15,7 @@ type clusterWithOldNode struct {
 	Levels
 }
 
-func (clusterWithOldNode) EnableRenewalLengths(context.Context) error {
+func (clusterWithOldNode) EnableLevel(context.Context, uint32, string) error {
 	return refuse.Invalid("", "first update node b")
 }
 

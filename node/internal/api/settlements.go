@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/waystation/waystation/actors/delivery"
-	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -77,12 +77,10 @@ func hasLength(x delivery.LeaseRef) bool { return x.LeaseMs != nil }
 
 // enableLengths raises the feature level if a renewal has a length. A leader with an older version would ignore the length.
 func (c *Calls) enableLengths(ctx context.Context, list []delivery.LeaseRef) error {
-	if levels, ok := c.cluster.(Levels); ok && !c.forPeers && slices.ContainsFunc(list, hasLength) {
-		if err := levels.EnableRenewalLengths(ctx); err != nil {
-			return refuse.OrUnavailable(err)
-		}
+	if c.forPeers || !slices.ContainsFunc(list, hasLength) {
+		return nil
 	}
-	return nil
+	return c.enableLevel(ctx, wire.LevelQueues, "a renewal with a length")
 }
 
 // admitRenewals refuses the renewals with a length if the cluster cannot support them, and returns the others.
