@@ -18,6 +18,7 @@ type commandBatch struct {
 	settles         []*settleOp
 	grants          []*grantOp
 	prefers         func(repo string) bool // lanes to pick first; nil: no preference
+	oldestFirst     bool                   // the partitions do not take turns: the lane that has waited longest goes first
 	picked          []pickedLane
 	priorityShares  []lease.PriorityShare
 	counts          []int
@@ -48,9 +49,14 @@ func (cb *commandBatch) takeLane(w *readyWindow, r repository.Priority) (*lease.
 	return w.TakePreferred(r, cb.prefers)
 }
 
-// packetsPerLane is the recent average. It keeps a session from picking more lanes than its credit
-// covers.
-func (cb *commandBatch) packetsPerLane() int { return max(cb.averagePackets>>4, 1) }
+// lanesToPick returns how many lanes the credit probably covers. A lane without credit would return to its window,
+// and might lose its place there. So with oldestFirst the lanes are picked one at a time.
+func (cb *commandBatch) lanesToPick(credit int) int {
+	if cb.oldestFirst {
+		return 1
+	}
+	return max(1, min(credit/max(cb.averagePackets>>4, 1), maxLanesPerRound))
+}
 
 type queuedReply struct {
 	call *settleCall

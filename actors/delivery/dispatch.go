@@ -119,7 +119,7 @@ func (g *consumerGroup) pickLanes(cb *commandBatch, want int) {
 	leaders := g.service.liveLeaders()
 	cb.priorityShares = g.splitByPriority(want, cb.priorityShares[:0])
 	for _, x := range cb.priorityShares {
-		if g.cfg.Load().FairBy != "" {
+		if cb.oldestFirst || g.cfg.Load().FairBy != "" {
 			g.pickInTurn(cb, x.Priority, x.Lanes)
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/cadence"
 )
 
 // The bounds of a pull.
@@ -66,6 +67,7 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 	}
 	defer h.finishPull()
 	if h.redelivered == 0 {
+		h.awaitWindows(ctx)
 		h.SetCredit(uint32(h.Held()) + cfg.Max)
 	}
 	out, err := h.collect(ctx, int(cfg.Max), h.PullWait(wait))
@@ -85,6 +87,22 @@ const groupCreationWait = 5 * time.Second
 // Otherwise it would miss packets that are ready. A pull without packets waits this long in
 // addition to its own wait.
 const windowLoadWait = 2 * time.Second
+
+// orderWait is how long a pull waits for all windows before it takes a lane.
+const orderWait = 100 * time.Millisecond
+
+// takesOldestFirst reports whether the connection gets the lanes in the order in which they became ready, across the
+// partitions. A group's limits prevent that, because they are borrowed for many lanes at once.
+func (h *Connection) takesOldestFirst() bool { return h.pull && !h.s.g.cfg.Load().HasLimits() }
+
+// awaitWindows keeps the window that loads first from overtaking the older lanes of other partitions.
+func (h *Connection) awaitWindows(ctx context.Context) {
+	for began := time.Now(); h.takesOldestFirst() && !h.s.g.windowsLoaded(); {
+		if time.Since(began) >= orderWait || !cadence.Sleep(ctx, time.Millisecond) {
+			return
+		}
+	}
+}
 
 // collect takes packets until no more are pending, the reply is full, or the wait is over.
 func (h *Connection) collect(ctx context.Context, limit int, wait time.Duration) ([]Delivery, error) {

@@ -45,7 +45,8 @@ func (s *session) requestGrants(cb *commandBatch) {
 			return
 		}
 		left := allowed
-		s.pickLanes(cb, max(1, min(allowed/cb.packetsPerLane(), maxLanesPerRound)))
+		cb.oldestFirst = requester.takesOldestFirst()
+		s.pickLanes(cb, cb.lanesToPick(allowed))
 		for i := 0; i < len(cb.picked); {
 			n := 1
 			for i+n < len(cb.picked) && cb.picked[i+n].leader == cb.picked[i].leader {

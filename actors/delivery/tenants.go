@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -103,37 +105,59 @@ func (g *consumerGroup) pickPromoted(cb *commandBatch) bool {
 	return len(cb.picked) > 0
 }
 
-// earliestTurn returns the partition whose first lane of a priority has the lowest turn, or nil if no lane is ready.
-// Among equal turns, as those of new tenants are, the lane that has waited longest goes first.
+// earliestTurn returns the partition whose first lane of a priority has the lowest turn, or nil if no lane is ready. The lane
+// that has waited longest goes first among equal turns, as those of new tenants are. It also does if only one tenant waits.
 func (g *consumerGroup) earliestTurn(priority repository.Priority) (earliest *partitionLeader, turn float64) {
 	turn = math.Inf(1)
-	var sinceMs int64
+	var sinceMs, oldestMs int64
+	var oldest *partitionLeader
+	var sole uint64
 	for _, pl := range g.service.liveLeaders() {
 		w := g.windows.Load(pl.id)
 		if w == nil || w.ready[priority].Load() == 0 {
 			continue
 		}
 		first := &w.first[priority]
-		if x, ms := math.Float64frombits(first.turn.Load()), first.sinceMs.Load(); x < turn || x == turn && ms < sinceMs {
+		x, ms, tenant := math.Float64frombits(first.turn.Load()), first.sinceMs.Load(), first.soleTenant.Load()
+		if x < turn || x == turn && ms < sinceMs {
 			earliest, turn, sinceMs = pl, x, ms
 		}
+		if oldest != nil && tenant != sole {
+			tenant = 0
+		}
+		if sole = tenant; oldest == nil || ms < oldestMs {
+			oldest, oldestMs = pl, ms
+		}
+	}
+	if sole != 0 {
+		return oldest, turn
 	}
 	return earliest, turn
 }
 
-// firstLane describes a window's first lane of a priority. Sessions read it without a lock.
+// firstLane describes a window's first lane of a priority. Sessions read it without a lock. It is outdated while no lane is ready.
 type firstLane struct {
-	turn    atomic.Uint64 // the bits of a float64
-	sinceMs atomic.Int64
+	turn       atomic.Uint64 // the bits of a float64
+	sinceMs    atomic.Int64
+	soleTenant atomic.Uint64 // a hash of the tenant that has all these lanes, or 0
 }
 
 // publishTurns updates w.first. The caller holds the leader's lock.
 func (w *readyWindow) publishTurns() {
 	for r := range repository.Priority(repository.Priorities) {
-		if r == repository.PriorityHigh || w.fairness.FairBy != "" {
-			w.first[r].turn.Store(math.Float64bits(w.FirstTurn(r)))
-			w.first[r].sinceMs.Store(w.FirstSince(r))
+		if w.Ready(r) == 0 {
+			continue
 		}
+		first := &w.first[r]
+		first.turn.Store(math.Float64bits(w.FirstTurn(r)))
+		if first.sinceMs.Store(w.FirstSince(r)); w.fairness.FairBy == "" {
+			continue
+		}
+		var hash uint64
+		if tenant := w.SoleTenant(r); tenant != "" {
+			hash = xxhash.Sum64String(tenant)
+		}
+		first.soleTenant.Store(hash)
 	}
 	w.setPromoted(w.FirstTurn(repository.PriorityHigh) < 0)
 }

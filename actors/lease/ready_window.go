@@ -171,6 +171,15 @@ func (w *ReadyWindow) FirstSince(priority repository.Priority) int64 {
 	return 0
 }
 
+// SoleTenant returns the tenant that has all of the window's lanes of a priority, or "".
+func (w *ReadyWindow) SoleTenant(priority repository.Priority) string {
+	q := &w.queues[priority]
+	if l := q.first(); l != nil && q.alone == 0 && len(q.tenants) == 1 {
+		return l.Tenant
+	}
+	return ""
+}
+
 // First returns the first lane of the given priority that the callback accepts, or "". The lane stays in the window.
 func (w *ReadyWindow) First(priority repository.Priority, accept func(repo string) bool) string {
 	q := &w.queues[priority]

@@ -91,7 +91,7 @@ func (o *op) useNamespace(name string) {
 
 // enterOwn begins an action that is not about one queue. Like SQS, it refuses a form that was sent to a queue's URL.
 func (o *op) enterOwn() error {
-	if o.Request.Protocol == awswire.Query && parseURL(o.Path).account != "" {
+	if o.Request.Protocol != awswire.JSON && parseURL(o.Path).account != "" {
 		return o.invalidAction()
 	}
 	return o.enter("")

@@ -64,7 +64,7 @@ func (o *op) awsError(err error) *awswire.Error {
 	}
 	switch detail.GetCode() {
 	case codeNotFound:
-		if o.Request.Protocol == awswire.Query {
+		if o.Request.Protocol != awswire.JSON {
 			return awswire.Errorf(awswire.QueueDoesNotExist, "The specified queue does not exist for this wsdl version.")
 		}
 		return awswire.Errorf(awswire.QueueDoesNotExist, "The specified queue does not exist.")

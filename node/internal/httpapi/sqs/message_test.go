@@ -210,3 +210,26 @@ func TestNativeClientsShareAQueue(t *testing.T) {
 		}
 	})
 }
+
+// The messages are in different partitions, and wait before the first receive.
+func TestOldestMessagesAreReceivedFirst(t *testing.T) {
+	withNode(t, func(c *client) {
+		bodies := strings.Fields("a1 b1 c1 d1 e1 f1 g1 h1 i1 j1 k1 l1")
+		for _, url := range []string{c.create("jobs"), c.create("jobs.fifo")} {
+			for _, body := range bodies {
+				c.send(url, body)
+				pass(5 * time.Millisecond)
+			}
+			for _, body := range bodies {
+				c.receive(url, body, "MaxNumberOfMessages", 1)
+			}
+		}
+		url := c.create("groups.fifo")
+		for _, body := range strings.Fields("a1 b1 c1 b2 a2 d1") {
+			c.send(url, body)
+			pass(5 * time.Millisecond)
+		}
+		c.receive(url, "a1 a2 b1", "MaxNumberOfMessages", 3, "VisibilityTimeout", 0)
+		c.receive(url, "c1 d1 a1 a2 b1 b2")
+	})
+}

@@ -65,7 +65,7 @@ func (o *op) receiveMessage(in *receiveRequest) (any, error) {
 		o.endLeases(q, list)
 	}
 	out := &receiveAnswer{make([]incoming, len(list))}
-	for i, d := range inOrderOfSending(list) {
+	for i, d := range q.inOrderOfSending(list) {
 		out.Messages[i] = o.incomingOf(q, d, in)
 	}
 	if o.ctx.Err() != nil { // the client has gone
@@ -125,15 +125,19 @@ func sentAt(d *waystationv1.Delivery) time.Time {
 	return cmp.Or(d.GetPacket().GetCreatedAt(), d.GetAcceptedAt()).AsTime()
 }
 
-// inOrderOfSending sorts the leases by the age of their first packets. The packets of a lease keep their order.
-func inOrderOfSending(list []*waystationv1.Delivery) []*waystationv1.Delivery {
-	starts := make(map[string]time.Time, len(list))
+// inOrderOfSending sorts the leases by the age of their first packets. The packets of a lease keep their order. As in SQS, a
+// message group that has returned follows those that are received for the first time.
+func (q *queue) inOrderOfSending(list []*waystationv1.Delivery) []*waystationv1.Delivery {
+	firsts := make(map[string]*waystationv1.Delivery, len(list))
 	for _, d := range slices.Backward(list) {
-		starts[d.GetPacket().GetRepoId()] = sentAt(d)
+		firsts[d.GetPacket().GetRepoId()] = d
 	}
 	slices.SortStableFunc(list, func(a, b *waystationv1.Delivery) int {
-		x, y := a.GetPacket().GetRepoId(), b.GetPacket().GetRepoId()
-		return cmp.Or(starts[x].Compare(starts[y]), strings.Compare(x, y))
+		x, y := firsts[a.GetPacket().GetRepoId()], firsts[b.GetPacket().GetRepoId()]
+		if returned := cmp.Compare(min(x.GetAttempt(), 2), min(y.GetAttempt(), 2)); q.fifo && returned != 0 {
+			return returned
+		}
+		return cmp.Or(sentAt(x).Compare(sentAt(y)), strings.Compare(x.GetPacket().GetRepoId(), y.GetPacket().GetRepoId()))
 	})
 	return list
 }

@@ -24,11 +24,7 @@ func (p Protocol) BeginAnswer(h http.Header) (requestID string) {
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // a UUID of version 4
 	requestID = fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 	h.Set("X-Amzn-Requestid", requestID)
-	if p == Query {
-		h.Set("Content-Type", "text/xml")
-	} else {
-		h.Set("Content-Type", "application/x-amz-json-1.0")
-	}
+	h.Set("Content-Type", [...]string{JSON: "application/x-amz-json-1.0", Query: "text/xml", QueryJSON: "application/json"}[p])
 	return requestID
 }
 
@@ -38,9 +34,12 @@ func (r *Request) AppendAnswer(dst []byte, answer any, requestID string) []byte 
 	v := reflect.Indirect(reflect.ValueOf(answer))
 	switch {
 	case r.Protocol == JSON && v.IsValid():
-		return appendJSON(dst, v)
+		return JSON.appendJSON(dst, nil, v)
 	case r.Protocol == JSON:
 		return append(dst, "{}"...)
+	case r.Protocol == QueryJSON:
+		dst = QueryJSON.appendJSON(appendAll(dst, `{"`, r.Action, `Response":{"`, r.Action, `Result":`), nil, v)
+		return appendAll(dst, `,"ResponseMetadata":{"RequestId":"`, requestID, `"}}}`)
 	}
 	dst = appendAll(dst, xmlHeader, "<", r.Action, "Response", xmlNamespace, ">")
 	if v.IsValid() {
@@ -59,6 +58,10 @@ func (e *Error) Answer(p Protocol, h http.Header, requestID string) []byte {
 		h.Set("X-Amzn-Query-Error", kind.query+";"+fault) // with this header, SDKs report the same code in both protocols
 		return append(appendJSONText(appendAll(nil, `{"__type":"`, kind.jsonType, `","message":`), e.Message), '}')
 	}
+	if p == QueryJSON {
+		body := appendJSONText(appendAll(nil, `{"Error":{"Type":"`, fault, `","Code":"`, kind.query, `","Message":`), e.Message)
+		return appendAll(body, `},"RequestId":"`, requestID, `"}`)
+	}
 	message := string(appendText(nil, e.Message, xmlEscapes))
 	if e.Code == MissingAction {
 		return appendAll(nil, "<UnknownOperationException><Message>", message, "</Message></UnknownOperationException>")
@@ -67,7 +70,8 @@ func (e *Error) Answer(p Protocol, h http.Header, requestID string) []byte {
 		"</Message><Detail/></Error><RequestId>", requestID, "</RequestId></ErrorResponse>")
 }
 
-func appendJSON(dst []byte, v reflect.Value) []byte {
+// appendJSON appends v, which is the field f or a part of it.
+func (p Protocol) appendJSON(dst []byte, f *field, v reflect.Value) []byte {
 	switch v = reflect.Indirect(v); {
 	case !v.IsValid():
 		return append(dst, "null"...)
@@ -78,25 +82,41 @@ func appendJSON(dst []byte, v reflect.Value) []byte {
 	case v.Kind() == reflect.Slice:
 		dst = append(dst, '[')
 		for i := range v.Len() {
-			dst = append(appendJSON(dst, v.Index(i)), ',')
+			dst = append(p.appendJSON(dst, f, v.Index(i)), ',')
+		}
+		return closeJSON(dst, ']')
+	case v.Kind() == reflect.Map && p == QueryJSON:
+		dst = append(dst, '[')
+		for _, key := range sortedKeys(v) {
+			dst = appendAll(appendJSONText(appendAll(dst, `{"`, f.key, `":`), key.String()), `,"`, f.value, `":`)
+			dst = append(p.appendJSON(dst, f, v.MapIndex(key)), "},"...)
 		}
 		return closeJSON(dst, ']')
 	case v.Kind() == reflect.Map:
 		dst = append(dst, '{')
 		for _, key := range sortedKeys(v) {
-			dst = append(appendJSON(append(appendJSONText(dst, key.String()), ':'), v.MapIndex(key)), ',')
+			dst = append(p.appendJSON(append(appendJSONText(dst, key.String()), ':'), f, v.MapIndex(key)), ',')
 		}
 		return closeJSON(dst, '}')
 	case v.Kind() == reflect.Struct:
 		dst = append(dst, '{')
-		for _, f := range fieldsOf(v.Type()) {
-			if value := v.FieldByIndex(f.index); f.always || !isEmpty(value) {
-				dst = append(appendJSON(appendAll(dst, `"`, f.name, `":`), value), ',')
+		fields := fieldsOf(v.Type())
+		for i := range fields {
+			if value := v.FieldByIndex(fields[i].index); fields[i].always || !isEmpty(value) {
+				dst = append(p.appendJSON(appendAll(dst, `"`, p.jsonName(fields[i].name), `":`), &fields[i], value), ',')
 			}
 		}
 		return closeJSON(dst, '}')
 	}
 	return appendScalar(dst, v)
+}
+
+// jsonName returns a field's name in an answer. SQS spells two lists differently when it answers a form.
+func (p Protocol) jsonName(name string) string {
+	if p == QueryJSON && (name == "Messages" || name == "QueueUrls") {
+		return strings.ToLower(name[:1]) + name[1:]
+	}
+	return name
 }
 
 // closeJSON ends an object or a list, in place of the comma after its last element.

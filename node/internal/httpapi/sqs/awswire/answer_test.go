@@ -2,6 +2,7 @@ package awswire
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"testing"
 
@@ -40,6 +41,17 @@ func TestAnswers(t *testing.T) {
 		testkit.Equal(t, "JSON", string((&Request{Action: "A"}).AppendAnswer(nil, x.answer, "id")), x.json)
 		testkit.Equal(t, "XML", string((&Request{Action: "A", Protocol: Query}).AppendAnswer(nil, x.answer, "id")), xmlHeader+"<AResponse"+xmlNamespace+">"+x.xml+end)
 	}
+}
+
+func TestFormIsAnsweredInJSONOnRequest(t *testing.T) {
+	r := httptest.NewRequest(http.MethodGet, "/?Action=A", nil)
+	r.Header.Set("Accept", "application/json")
+	request := testkit.Must(Parse(r, nil))
+	answer := &struct{ Messages []everything }{[]everything{{Tags: map[string]string{"k": `"`}}}}
+	testkit.Equal(t, "answer", string(request.AppendAnswer(nil, answer, "id")),
+		`{"AResponse":{"AResult":{"messages":[{"tags":[{"Key":"k","Value":"\""}]}]},"ResponseMetadata":{"RequestId":"id"}}}`)
+	testkit.Equal(t, "error", string(Errorf(QueueNameExists, "m").Answer(request.Protocol, http.Header{}, "id")),
+		`{"Error":{"Type":"Sender","Code":"QueueAlreadyExists","Message":"m"},"RequestId":"id"}`)
 }
 
 func TestErrors(t *testing.T) {

@@ -24,8 +24,9 @@ type Protocol uint8
 
 // The protocols.
 const (
-	JSON  Protocol = iota // AWS JSON 1.0
-	Query                 // a form, answered in XML
+	JSON      Protocol = iota // AWS JSON 1.0
+	Query                     // a form, answered in XML
+	QueryJSON                 // a form, answered in JSON; programs without an SDK ask for it with the header Accept
 )
 
 // These limits keep the memory of a decoded request proportional to its size. A full batch with ten attributes in each
@@ -39,8 +40,11 @@ const targetHeader = "X-Amz-Target"
 
 // ProtocolOf returns the protocol of a request with these headers.
 func ProtocolOf(h http.Header) Protocol {
-	if h[targetHeader] != nil {
+	switch {
+	case h[targetHeader] != nil:
 		return JSON
+	case h.Get("Accept") == "application/json":
+		return QueryJSON
 	}
 	return Query
 }
@@ -56,10 +60,15 @@ type Request struct {
 
 // Parse returns the request in an HTTP request and its body. It may keep the body. The error is an *Error.
 func Parse(r *http.Request, body []byte) (*Request, error) {
-	if ProtocolOf(r.Header) == JSON {
+	protocol := ProtocolOf(r.Header)
+	if protocol == JSON {
 		return NewJSON(strings.TrimPrefix(r.Header.Get(targetHeader), "AmazonSQS."), body), nil
 	}
-	return ParseQuery([]byte(r.URL.RawQuery), body)
+	request, err := ParseQuery([]byte(r.URL.RawQuery), body)
+	if err == nil {
+		request.Protocol = protocol
+	}
+	return request, err
 }
 
 // Decode fills the struct that into points to. It ignores unknown parameters, and the letter case of names. The error is
