@@ -115,7 +115,7 @@ func (x *sqsRequest) admit() error {
 // a client can send any Host anyway, and a false value only spoils its own signature and queue URLs.
 func calledAddress(r *http.Request) (scheme, host string) {
 	host, _, _ = strings.Cut(r.Header.Get("X-Forwarded-Host"), ",")
-	if host = cmp.Or(strings.TrimSpace(host), r.Host); clientUsesTLS(r) {
+	if host = cmp.Or(strings.TrimSpace(host), r.Host); clientUsesTLS(r) && r.Header.Get("X-Forwarded-Proto") != "http" {
 		return "https", host
 	}
 	return "http", host

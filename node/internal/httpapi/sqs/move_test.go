@@ -19,7 +19,8 @@ func TestMessageMovesToTheDeadLetterQueue(t *testing.T) {
 		c.receive(url, "a1", "MaxNumberOfMessages", 1, "VisibilityTimeout", 0)
 		c.receive(url, "a2", "VisibilityTimeout", 0) // one lease has both messages, and only the first moves
 		c.want(c.receive(dead, "a1")[0], "MessageId", first.at("MessageId"), "Attributes/SentTimestamp", first.at("Attributes/SentTimestamp"),
-			"Attributes/ApproximateReceiveCount", "3", "Attributes/DeadLetterQueueSourceArn", arn("jobs.fifo"), "Attributes/MessageGroupId", "a")
+			"Attributes/ApproximateReceiveCount", "3", "Attributes/DeadLetterQueueSourceArn", arn("jobs.fifo"), "Attributes/MessageGroupId", "a",
+			"Attributes/MessageDeduplicationId", first.at("MessageId"))
 
 		c.do("DeleteQueue", args{"QueueUrl": dead})
 		for range 3 {

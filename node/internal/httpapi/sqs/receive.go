@@ -184,7 +184,8 @@ func (o *op) systemAttributes(q *queue, d *waystationv1.Delivery) map[string]str
 	}
 	if q.fifo {
 		values["SequenceNumber"] = sequenceNumber(d.GetSequence())
-		values["MessageDeduplicationId"], _, _ = strings.Cut(d.GetPacket().GetPacketId(), purgedMark)
+		id, _, _ := strings.Cut(d.GetPacket().GetPacketId(), purgedMark)
+		values["MessageDeduplicationId"] = cmp.Or(meta[metaID], id) // in a dead-letter queue, SQS shows the MessageId
 	}
 	return values
 }
