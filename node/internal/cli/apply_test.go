@@ -177,6 +177,15 @@ func TestApplyChecksTheFeatureLevel(t *testing.T) {
 	}
 }
 
+func TestApplyLeavesAQueueAQueue(t *testing.T) {
+	startNode(t)
+	cli(t, "", "group", "create", "q", "--repos", "sqs/q/x/*", "--max-attempts", "0", "--labels", "sqs.CreatedTimestamp=1", "--labels", "old=x").says(t, exitOK)
+	const file = "namespaces:\n  default:\n    groups:\n      q: {rate_limit: 50/m, labels: {owner: me}}\n"
+	cli(t, file, "apply", "-f", "-").says(t, exitOK, "rate_limit")
+	cli(t, file, "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "", "group", "show", "q").says(t, exitOK, "unlimited", "label sqs.CreatedTimestamp", "label owner")
+}
+
 func TestLabelsAndExpiryByFlagsAndByFile(t *testing.T) {
 	startNode(t)
 	cli(t, "", "group", "create", "q", "--max-attempts", "0", "--on-expiry", "delete", "--labels", `policy={"a":1,"b":"c=d"}`, "--labels", "team=x").

@@ -71,6 +71,17 @@ func namespaceUpdate(want *waystationv1.NamespaceSettings, changes []FieldChange
 	return update
 }
 
+// keepQueueLabels copies the labels that make a group a queue of SQS into its wanted settings. It reports whether there are any.
+func keepQueueLabels(have, want *waystationv1.GroupSettings) (isQueue bool) {
+	labels := maps.Clone(have.GetLabels())
+	if maps.DeleteFunc(labels, func(name, _ string) bool { return !strings.HasPrefix(name, "sqs.") }); len(labels) == 0 {
+		return false
+	}
+	maps.Copy(labels, want.GetLabels())
+	want.Labels = labels
+	return true
+}
+
 // groupUpdate returns the update that turns have into want. given are the file's own settings. The
 // update leaves out what is equal, because setting a variant again would restart a stopped one.
 func groupUpdate(have, want, given *waystationv1.GroupSettings, changes []FieldChange) *waystationv1.GroupSettings {

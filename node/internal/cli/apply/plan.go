@@ -238,9 +238,11 @@ func (p *planner) compareGroup(ctx context.Context, o Object, g *wantedGroup, ex
 	if s, ignored := setting.Ignored(g.settings, want); ignored {
 		p.faults.add(g.lineOf(s.Name()), "%s: the node runs a version without %s: update all nodes first", o, s.Name())
 	}
+	isQueue := keepQueueLabels(have, want)
 	fields := slices.DeleteFunc(diffSettings(have, want), func(c FieldChange) bool {
-		// Of a new group only the file's own settings are shown. A pause may be an operator's, and labels another program's.
-		return g.lines[c.Field] == 0 && (existing == nil || c.Field == "paused" || c.Field == "labels")
+		// Of a new group only the file's own settings are shown. A pause may be an operator's, labels another program's,
+		// and a queue's settings are those of its clients.
+		return g.lines[c.Field] == 0 && (existing == nil || isQueue || c.Field == "paused" || c.Field == "labels")
 	})
 	for i, c := range fields {
 		if existing == nil {

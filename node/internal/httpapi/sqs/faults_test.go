@@ -98,6 +98,22 @@ func TestActionsSurviveAnElection(t *testing.T) {
 	})
 }
 
+func TestQueueDoesNotLookEmptyWithoutAMajority(t *testing.T) {
+	withNode(t, func(c *client) {
+		url, down := c.create("jobs"), true
+		other, _ := c.through(faulty{c.conn, func(method string, _ any, call func() error) error {
+			if method == "ResolveGroup" && down {
+				down = false // the node then answers from its own copy
+				return errElection
+			}
+			return call()
+		}})
+		other.refused("ReceiveMessage", args{"QueueUrl": url}, "ServiceUnavailable", "majority")
+		pass(10 * time.Second)
+		other.receive(url, "")
+	})
+}
+
 func TestMessagesReturnAtOnceIfTheirReceiverHasGone(t *testing.T) {
 	withNode(t, func(c *client) {
 		url := c.create("jobs.fifo")

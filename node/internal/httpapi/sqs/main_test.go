@@ -63,7 +63,8 @@ func withNode(t *testing.T, test func(c *client)) {
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listeners[cfg.Listen].DialContext(ctx) })))
 		defer conn.Close()
 		transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return listeners[cfg.HTTP].DialContext(ctx) }}
-		defer transport.CloseIdleConnections()
+		// bufconn may apply a read deadline after its removal, and so would cancel a connection's next request.
+		transport.DisableKeepAlives = true
 		test(&client{
 			t: t, native: waystationv1.NewWaystationClient(conn), conn: conn, header: http.Header{},
 			admin: metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+key),

@@ -165,6 +165,8 @@ func (q *queue) groupOf(p *waystationv1.CodePacket) string {
 	return strings.TrimSuffix(parts[len(parts)-1], orderedMark)
 }
 
+const uuidBytes = 36
+
 // deriveID returns a UUID that depends only on the arguments.
 func deriveID(repo string, numbers ...uint64) string {
 	b := append(make([]byte, 0, 256), repo...)
@@ -186,7 +188,16 @@ func messageID(d *waystationv1.Delivery) string {
 	if id := d.GetPacket().GetMetadata()[metaID]; isWord(id) {
 		return id
 	}
-	return deriveID(d.GetPacket().GetRepoId(), firstSequence(d))
+	return messageIDOf(d.GetPacket().GetRepoId(), d.GetPacket().GetPacketId(), firstSequence(d))
+}
+
+// messageIDOf returns an unordered packet's id if that looks like a UUID, so that commands such as erase find the message by
+// its MessageId. In a FIFO queue the sender chooses the packet's id, and may repeat it.
+func messageIDOf(repo, packetID string, sequence uint64) string {
+	if wire.IsUnorderedRepo(repo) && len(packetID) == uuidBytes && isWord(packetID) {
+		return packetID
+	}
+	return deriveID(repo, sequence)
 }
 
 // sequenceNumber adds an offset, so that all numbers have the same length and can be compared as texts, like those of SQS.

@@ -233,3 +233,13 @@ func TestOldestMessagesAreReceivedFirst(t *testing.T) {
 		c.receive(url, "c1 d1 a1 a2 b1 b2")
 	})
 }
+
+func TestMessageOfAStandardQueueIsCancelledByItsID(t *testing.T) {
+	withNode(t, func(c *client) {
+		url := c.create("jobs")
+		id := c.send(url, "a", "b")[0].at("MessageId")
+		pass(time.Hour)
+		testkit.Must(c.native.CancelPacket(c.t.Context(), &waystationv1.CancelPacketRequest{RepoId: c.prefix("jobs") + "messages", PacketId: id}))
+		c.receive(url, "b")
+	})
+}

@@ -81,8 +81,10 @@ func (o *op) resolve(api waystationv1.WaystationClient, name string, age freshne
 		switch {
 		case catchUp && err == nil:
 			o.currentUntil.Store(new(began.Add(maxCopyAge)))
+			o.cutOff.Store(false)
 		case catchUp && hasCode(err, codeUnavailable) && o.ctx.Err() == nil:
 			o.currentUntil.Store(new(time.Now().Add(catchUpPause)))
+			o.cutOff.Store(true)
 		}
 		return err
 	})

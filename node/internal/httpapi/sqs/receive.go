@@ -9,6 +9,7 @@ import (
 	"time"
 
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
+	"github.com/waystation/waystation/node/internal/httpapi/sqs/awswire"
 )
 
 const (
@@ -58,8 +59,11 @@ func (o *op) receiveMessage(in *receiveRequest) (any, error) {
 	}
 	pull := &waystationv1.PullRequest{Group: q.name, Max: uint32(most), LeaseMs: uint32(max(visibility, 1)) * 1000}
 	list, err := o.take(q, pull, time.Now().Add(time.Duration(wait)*time.Second))
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
+	case len(list) == 0 && o.cutOff.Load(): // a pull skips the partitions that have no leader
+		return nil, awswire.Errorf(awswire.ServiceUnavailable, "This node does not reach a majority of the cluster, so the queue may have messages. Try again, or use another node.")
 	}
 	if visibility == 0 { // the shortest lease is a second
 		o.endLeases(q, list)

@@ -181,7 +181,7 @@ func (o *op) packetOf(q *queue, m *outgoing, now time.Time, tooLarge string) (*w
 		if id != "" {
 			p.Metadata[metaDedup] = id
 		}
-		q.place(p, group, rand.Text(), retryWindow)
+		q.place(p, group, deriveID(rand.Text()), retryWindow)
 		return p, nil
 	}
 	if id == "" {
@@ -205,7 +205,7 @@ func (q *queue) place(p *waystationv1.CodePacket, group, id string, window time.
 
 func sentOf(q *queue, m *outgoing, r *waystationv1.Receipt) sent {
 	out := sent{
-		ID: m.ID, MessageID: deriveID(r.GetRepoId(), r.GetSequence()), MD5OfMessageBody: digestOf([]byte(m.MessageBody)),
+		ID: m.ID, MessageID: messageIDOf(r.GetRepoId(), r.GetPacketId(), r.GetSequence()), MD5OfMessageBody: digestOf([]byte(m.MessageBody)),
 		MD5OfMessageAttributes: m.MessageAttributes.digest(), MD5OfMessageSystemAttributes: m.MessageSystemAttributes.digest(),
 	}
 	if q.fifo {

@@ -25,6 +25,8 @@ type Service struct {
 	cfg Config
 	// currentUntil is the time until which the node's copy of the groups may be used without catching up: see op.resolve.
 	currentUntil atomic.Pointer[time.Time]
+	// cutOff is true if the node's last attempt to catch up has failed.
+	cutOff atomic.Bool
 
 	mu    sync.Mutex      // orders the start of a move task and Close
 	life  context.Context // ends with Close
