@@ -66,11 +66,12 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 		return nil, err
 	}
 	defer h.finishPull()
+	start := time.Now()
 	if h.redelivered == 0 {
-		h.awaitWindows(ctx)
+		h.awaitWindows(ctx, start)
 		h.SetCredit(uint32(h.Held()) + cfg.Max)
 	}
-	out, err := h.collect(ctx, int(cfg.Max), h.PullWait(wait))
+	out, err := h.collect(ctx, int(cfg.Max), start, h.PullWait(wait))
 	n := CountFitting(out, d.cfg.TakeBytes)
 	if rest := ReleaseSettlements(out[n:]); len(rest) > 0 {
 		h.Drain()
@@ -96,18 +97,18 @@ const orderWait = 100 * time.Millisecond
 func (h *Connection) takesOldestFirst() bool { return h.pull && !h.s.g.cfg.Load().HasLimits() }
 
 // awaitWindows keeps the window that loads first from overtaking the older lanes of other partitions.
-func (h *Connection) awaitWindows(ctx context.Context) {
-	for began := time.Now(); h.takesOldestFirst() && !h.s.g.windowsLoaded(); {
-		if time.Since(began) >= orderWait || !cadence.Sleep(ctx, time.Millisecond) {
+func (h *Connection) awaitWindows(ctx context.Context, start time.Time) {
+	for h.takesOldestFirst() && !h.s.g.windowsLoaded() {
+		if time.Since(start) >= orderWait || !cadence.Sleep(ctx, time.Millisecond) {
 			return
 		}
 	}
 }
 
 // collect takes packets until no more are pending, the reply is full, or the wait is over.
-func (h *Connection) collect(ctx context.Context, limit int, wait time.Duration) ([]Delivery, error) {
+func (h *Connection) collect(ctx context.Context, limit int, start time.Time, wait time.Duration) ([]Delivery, error) {
 	var out []Delivery
-	start, room := time.Now(), h.s.g.service.cfg.TakeBytes
+	room := h.s.g.service.cfg.TakeBytes
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {

@@ -85,6 +85,9 @@ func (g *consumerGroup) pickInTurn(cb *commandBatch, priority repository.Priorit
 	from := len(cb.picked)
 	for range n {
 		pl, _ := g.earliestTurn(priority)
+		if cb.oldestFirst {
+			pl = cmp.Or(g.oldestOfSoleTenant(priority), pl)
+		}
 		if pl == nil {
 			break
 		}
@@ -105,34 +108,43 @@ func (g *consumerGroup) pickPromoted(cb *commandBatch) bool {
 	return len(cb.picked) > 0
 }
 
-// earliestTurn returns the partition whose first lane of a priority has the lowest turn, or nil if no lane is ready. The lane
-// that has waited longest goes first among equal turns, as those of new tenants are. It also does if only one tenant waits.
+// earliestTurn returns the partition whose first lane of a priority has the lowest turn, or nil if no lane is ready.
+// Among equal turns, as those of new tenants are, the lane that has waited longest goes first.
 func (g *consumerGroup) earliestTurn(priority repository.Priority) (earliest *partitionLeader, turn float64) {
 	turn = math.Inf(1)
-	var sinceMs, oldestMs int64
-	var oldest *partitionLeader
-	var sole uint64
+	var sinceMs int64
 	for _, pl := range g.service.liveLeaders() {
 		w := g.windows.Load(pl.id)
 		if w == nil || w.ready[priority].Load() == 0 {
 			continue
 		}
 		first := &w.first[priority]
-		x, ms, tenant := math.Float64frombits(first.turn.Load()), first.sinceMs.Load(), first.soleTenant.Load()
-		if x < turn || x == turn && ms < sinceMs {
+		if x, ms := math.Float64frombits(first.turn.Load()), first.sinceMs.Load(); x < turn || x == turn && ms < sinceMs {
 			earliest, turn, sinceMs = pl, x, ms
 		}
-		if oldest != nil && tenant != sole {
-			tenant = 0
-		}
-		if sole = tenant; oldest == nil || ms < oldestMs {
-			oldest, oldestMs = pl, ms
-		}
-	}
-	if sole != 0 {
-		return oldest, turn
 	}
 	return earliest, turn
+}
+
+// oldestOfSoleTenant returns the partition whose first lane of a priority has waited longest, if one tenant has all
+// ready lanes. Turns then have no purpose, and would mix that tenant's lanes. Otherwise it returns nil.
+func (g *consumerGroup) oldestOfSoleTenant(priority repository.Priority) (oldest *partitionLeader) {
+	var sinceMs int64
+	var sole uint64
+	for _, pl := range g.service.liveLeaders() {
+		w := g.windows.Load(pl.id)
+		if w == nil || w.ready[priority].Load() == 0 {
+			continue
+		}
+		ms, tenant := w.first[priority].sinceMs.Load(), w.first[priority].soleTenant.Load()
+		if sole = cmp.Or(sole, tenant); tenant == 0 || tenant != sole {
+			return nil
+		}
+		if oldest == nil || ms < sinceMs {
+			oldest, sinceMs = pl, ms
+		}
+	}
+	return oldest
 }
 
 // firstLane describes a window's first lane of a priority. Sessions read it without a lock. It is outdated while no lane is ready.

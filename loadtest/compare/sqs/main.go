@@ -98,9 +98,11 @@ func (o options) printRows(ctx context.Context, peer *server, groups, backlog in
 	if groups > 0 {
 		queue = fmt.Sprint("FIFO, ", groups, " groups")
 	}
-	for _, s := range []*server{peer, node} {
+	for _, s := range []*server{node, peer} {
 		cells, err := o.measure(ctx, s, groups, backlog, o.duration)
-		if err != nil {
+		if err != nil && s == peer && ctx.Err() == nil { // with many groups, its receives time out
+			cells = fmt.Sprintf("failed: %.80q | | |", err)
+		} else if err != nil {
 			return err
 		}
 		fmt.Printf("| %s | %d | %s | %s |\n", queue, backlog, s.name, cells)
