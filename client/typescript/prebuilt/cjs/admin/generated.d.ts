@@ -47,6 +47,17 @@ export interface LookupPacketResponse {
      * Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number;
+    /**
+     * IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+     * acceptance. It replaces the dedup window, and the id does not last longer while the packet waits.
+     */
+    idWindowMs?: number;
+    /**
+     * If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+     * packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+     * at 1 and may have gaps.
+     */
+    forgetIdle?: boolean;
     acceptedAt?: Date;
     groups: PacketState[];
     /**
@@ -171,6 +182,17 @@ export interface StoredPacket {
      * Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number;
+    /**
+     * IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+     * acceptance. It replaces the dedup window, and the id does not last longer while the packet waits.
+     */
+    idWindowMs?: number;
+    /**
+     * If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+     * packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+     * at 1 and may have gaps.
+     */
+    forgetIdle?: boolean;
     acceptedAt: Date;
 }
 export interface ReadLaneResponse {
@@ -485,7 +507,7 @@ export interface CreateGroupResponse {
      * after a time (RFC 3339). It cannot be changed later.
      */
     start: string;
-    /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+    /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
     maxAttempts: number;
     /**
      * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -634,6 +656,21 @@ export interface CreateGroupResponse {
      * none.
      */
     limit?: string;
+    /**
+     * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+     * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+     */
+    onExpiry?: string;
+    /**
+     * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+     * unsettled. A worker that holds the packet by then loses its lease.
+     */
+    lateDone?: boolean;
+    /**
+     * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+     * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+     */
+    labels?: Record<string, string>;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -770,7 +807,7 @@ export interface UpdateGroupResponse {
      * after a time (RFC 3339). It cannot be changed later.
      */
     start: string;
-    /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+    /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
     maxAttempts: number;
     /**
      * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -919,6 +956,21 @@ export interface UpdateGroupResponse {
      * none.
      */
     limit?: string;
+    /**
+     * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+     * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+     */
+    onExpiry?: string;
+    /**
+     * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+     * unsettled. A worker that holds the packet by then loses its lease.
+     */
+    lateDone?: boolean;
+    /**
+     * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+     * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+     */
+    labels?: Record<string, string>;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -958,7 +1010,7 @@ export interface Group {
      * after a time (RFC 3339). It cannot be changed later.
      */
     start: string;
-    /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+    /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
     maxAttempts: number;
     /**
      * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -1107,6 +1159,199 @@ export interface Group {
      * none.
      */
     limit?: string;
+    /**
+     * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+     * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+     */
+    onExpiry?: string;
+    /**
+     * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+     * unsettled. A worker that holds the packet by then loses its lease.
+     */
+    lateDone?: boolean;
+    /**
+     * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+     * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+     */
+    labels?: Record<string, string>;
+    /** Counts is set by ListGroups, if requested. */
+    counts?: GroupCounts;
+    /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
+    flow?: GroupFlow;
+}
+export interface ResolveGroupResponse {
+    name: string;
+    /** Version starts at 1 and grows with each change of the settings. */
+    version: number;
+    /**
+     * Start selects the group's first packets among those stored: earliest, latest, or those accepted at or
+     * after a time (RFC 3339). It cannot be changed later.
+     */
+    start: string;
+    /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
+    maxAttempts: number;
+    /**
+     * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
+     * backoff_max.
+     */
+    backoffBaseMs: number;
+    backoffMaxMs: number;
+    /** Lease is how long a worker may hold a repository without a renewal. */
+    leaseMs: number;
+    /**
+     * MaxBatch is how many packets of one repository a worker gets at once. If it is 32 or more, a lease may
+     * grow beyond it.
+     */
+    maxBatch: number;
+    /** OrderPolicy is the effect of a dead letter on the later packets of its repository. */
+    orderPolicy: string;
+    /** Strategy chooses which waiting worker gets a repository's packets. */
+    strategy: string;
+    /**
+     * TimeToLive applies to packets that do not set their own time to live; 0 means no limit. It counts from
+     * the time when a packet may first be delivered. Expired packets become dead letters of this group.
+     */
+    timeToLiveMs: number;
+    /**
+     * RateLimit limits the packets delivered to the whole group within any rate_period; 0 means no limit.
+     * Setting it without rate_period makes the period one second. In JSON, a text such as "50/m" sets both
+     * fields, and "50/m,1000/d" also sets more_rate_limits.
+     */
+    rateLimit?: number;
+    /**
+     * WorkerRate limits the packets per second of each worker; 0 means no limit. With a limit, a worker that
+     * slows down or fails gets fewer packets.
+     */
+    workerRate?: number;
+    /**
+     * WorkerRateMin is the lowest rate that such a worker is reduced to: at most worker_rate. 0 means 30, or
+     * worker_rate if that is lower.
+     */
+    workerRateMin?: number;
+    /** ResultTtl is how long results are kept after the settlement. */
+    resultTtlMs: number;
+    /**
+     * KindResultTtl overrides result_ttl for up to 64 kinds of packets. A duration of 0 removes the override.
+     * Kinds that are not in the map stay unchanged.
+     */
+    kindResultTtlMs?: Record<string, number>;
+    /**
+     * Variant names the workers that get a share of the group's repositories. An empty string removes the
+     * variant. While none of its workers is connected, the other workers get all repositories.
+     */
+    variant?: string;
+    /**
+     * VariantShare is the variant's share of the repositories. The value is a percentage such as "2.5%".
+     * Repositories are chosen by name, so raising the share only adds repositories.
+     */
+    variantShare?: string;
+    /**
+     * VariantMatch has the form name=value. A repository moves to the variant with its first packet that has
+     * this metadata. Empty matches nothing.
+     */
+    variantMatch?: string;
+    /**
+     * VariantMaxFailures stops the variant when, at one node, more than this share of its recent settlements
+     * are failures. The value is a percentage such as "2.5%". If it is 0, failures never stop the variant.
+     */
+    variantMaxFailures?: string;
+    /**
+     * VariantStopped is the reason why the variant was stopped; empty if it was not. It is read-only. Changing
+     * one of the variant's settings restarts the variant.
+     */
+    variantStopped?: string;
+    /**
+     * Repos selects the repositories that the group takes, and kinds the kinds of packets. A pattern is an
+     * exact name, or a prefix that ends in *. One that starts with ! excludes. Without a pattern that includes,
+     * everything is included. Neither can be changed later.
+     */
+    repos?: string[];
+    kinds?: string[];
+    /** Paused stops new leases. Packets go on arriving for the group, and open leases can be settled. */
+    paused?: boolean;
+    /**
+     * NewestBy is repo, kind or meta:NAME. A waiting packet is superseded when a later packet of its
+     * repository has the same value. If this setting is empty, every packet is delivered.
+     */
+    newestBy?: string;
+    /** Debounce delays a packet until no later packet with the same newest_by value has arrived for this long. */
+    debounceMs?: number;
+    /**
+     * DebounceMax limits the debounce delay, counted from the oldest packet that was replaced; 0 means no
+     * limit.
+     */
+    debounceMaxMs?: number;
+    /**
+     * If stop_superseded is true, a packet is superseded even while a worker holds it. Its lease ends, and no
+     * attempt is charged.
+     */
+    stopSuperseded?: boolean;
+    /** RatePeriod is the window of rate_limit, from a second to a day. 0 means a second. */
+    ratePeriodMs?: number;
+    /**
+     * Budget limits the total cost of the packets that are delivered within any budget_period; 0 means no
+     * limit. It is set like rate_limit.
+     */
+    budget?: number;
+    /** BudgetPeriod is the period of the budget. It takes the same values as rate_period. */
+    budgetPeriodMs?: number;
+    /** MaxInFlight limits the packets that all the group's workers hold together; 0 means no limit. */
+    maxInFlight?: number;
+    /**
+     * FairBy is owner or meta:NAME, and says to which tenant a repository belongs. Tenants with waiting
+     * packets get equal shares of the deliveries. If this setting is empty, repositories take turns.
+     */
+    fairBy?: string;
+    /**
+     * TenantWeight gives up to 256 tenants a larger share than the others, whose weight is 1. A weight of 0
+     * removes a tenant from the list. Tenants that are not in the map stay unchanged.
+     */
+    tenantWeight?: Record<string, number>;
+    /**
+     * TenantMaxInFlight limits the packets of each tenant that the workers hold together. The key "*" stands
+     * for every tenant, and up to 256 other keys are exceptions. The value "0" means no limit, and "" removes
+     * the entry. Entries that are not in the map stay unchanged. In JSON, a single value stands for the key
+     * "*".
+     */
+    tenantMaxInFlight?: Record<string, string>;
+    /**
+     * TenantRateLimit limits the packets that are delivered for each tenant. A value has up to four windows,
+     * as in "100/h,1000/d". The map is used like tenant_max_in_flight.
+     */
+    tenantRateLimit?: Record<string, string>;
+    /**
+     * TenantBudget limits the total cost of the packets that are delivered for each tenant. It is written like
+     * tenant_rate_limit.
+     */
+    tenantBudget?: Record<string, string>;
+    /**
+     * MoreRateLimits has up to three further windows of the rate limit, as in "500/h,1000/d". A request that
+     * sets rate_limit without this field removes them. In an answer, rate_limit is the window with the shortest
+     * period.
+     */
+    moreRateLimits?: string;
+    /** MoreBudgets has up to three further windows of the budget. It is used like more_rate_limits. */
+    moreBudgets?: string;
+    /**
+     * Limit names a shared limit, which applies in addition to the group's own limits. An empty string means
+     * none.
+     */
+    limit?: string;
+    /**
+     * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+     * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+     */
+    onExpiry?: string;
+    /**
+     * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+     * unsettled. A worker that holds the packet by then loses its lease.
+     */
+    lateDone?: boolean;
+    /**
+     * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+     * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+     */
+    labels?: Record<string, string>;
     /** Counts is set by ListGroups, if requested. */
     counts?: GroupCounts;
     /** Flow is set by GetGroupHistory. ListGroups sets it only if a page was requested. */
@@ -1593,6 +1838,17 @@ export interface CodePacketInput {
      * Settlement.next, it is the settled packet's depth plus 1.
      */
     depth?: number | undefined;
+    /**
+     * IDWindow, from a second to 7 days, makes packet_id last for exactly this long after the packet's
+     * acceptance. It replaces the dedup window, and the id does not last longer while the packet waits.
+     */
+    idWindowMs?: number | undefined;
+    /**
+     * If forget_idle is true in a repository's first packet, the relay forgets the repository once it has no
+     * packets, and its ids and results have expired. The repository's sequences still grow, but need not start
+     * at 1 and may have gaps.
+     */
+    forgetIdle?: boolean | undefined;
     /** Text replaces content with plain text. */
     text?: string | undefined;
 }
@@ -2183,6 +2439,8 @@ export interface CreateKeyResponse {
      * Such a key publishes to one repository.
      */
     webhook?: string;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean;
     limits?: Limits;
     createdAt: Date;
     /** CreatedBy is the name of the key that created this one. */
@@ -2196,6 +2454,8 @@ export interface CreateKeyResponse {
     secret?: string;
     /** Unconfirmed names the nodes that have not confirmed the change. */
     unconfirmed: string[];
+    /** AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once. */
+    accessKeyId?: string;
 }
 export interface UpdateKeyResponse {
     name: string;
@@ -2214,6 +2474,8 @@ export interface UpdateKeyResponse {
      * Such a key publishes to one repository.
      */
     webhook?: string;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean;
     limits?: Limits;
     createdAt: Date;
     /** CreatedBy is the name of the key that created this one. */
@@ -2242,6 +2504,8 @@ export interface RotateKeyResponse {
      * Such a key publishes to one repository.
      */
     webhook?: string;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean;
     limits?: Limits;
     createdAt: Date;
     /** CreatedBy is the name of the key that created this one. */
@@ -2253,6 +2517,8 @@ export interface RotateKeyResponse {
     previousUntil?: Date;
     secret?: string;
     unconfirmed: string[];
+    /** AccessKeyID is set for a key with Grant.sqs. Like the secret, it is shown only once. */
+    accessKeyId?: string;
 }
 export interface RevokeKeyResponse {
     name: string;
@@ -2271,6 +2537,8 @@ export interface RevokeKeyResponse {
      * Such a key publishes to one repository.
      */
     webhook?: string;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean;
     limits?: Limits;
     createdAt: Date;
     /** CreatedBy is the name of the key that created this one. */
@@ -2306,6 +2574,8 @@ export interface Key {
      * Such a key publishes to one repository.
      */
     webhook?: string;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean;
     limits?: Limits;
     createdAt: Date;
     /** CreatedBy is the name of the key that created this one. */
@@ -2507,7 +2777,7 @@ export interface CreateGroupRequest {
      * after a time (RFC 3339). It cannot be changed later.
      */
     start?: string | undefined;
-    /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+    /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
     maxAttempts?: number | undefined;
     /**
      * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -2651,6 +2921,21 @@ export interface CreateGroupRequest {
      * none.
      */
     limit?: string | undefined;
+    /**
+     * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+     * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+     */
+    onExpiry?: string | undefined;
+    /**
+     * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+     * unsettled. A worker that holds the packet by then loses its lease.
+     */
+    lateDone?: boolean | undefined;
+    /**
+     * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+     * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+     */
+    labels?: Record<string, string> | undefined;
 }
 export interface UpdateGroupRequest {
     /**
@@ -2658,7 +2943,7 @@ export interface UpdateGroupRequest {
      * after a time (RFC 3339). It cannot be changed later.
      */
     start?: string | undefined;
-    /** MaxAttempts is the number of failures after which a packet becomes a dead letter. */
+    /** MaxAttempts is the number of failures after which a packet becomes a dead letter; 0 means no limit. */
     maxAttempts?: number | undefined;
     /**
      * BackoffBase is the delay after the first failure. The delay doubles with each further failure, up to
@@ -2802,6 +3087,21 @@ export interface UpdateGroupRequest {
      * none.
      */
     limit?: string | undefined;
+    /**
+     * OnExpiry says what happens to a packet whose time to live or retention has ended. With delete, it leaves
+     * no dead letter, and the group's time_to_live also applies if it is longer than the cluster's retention.
+     */
+    onExpiry?: string | undefined;
+    /**
+     * If late_done is true, DONE is accepted even after its lease has ended, as long as the packet is
+     * unsettled. A worker that holds the packet by then loses its lease.
+     */
+    lateDone?: boolean | undefined;
+    /**
+     * Labels are notes about the group, which the relay stores and does not interpret: at most 128 pairs and
+     * 64 KiB. The value "" removes a label. Labels that are not in the map stay unchanged.
+     */
+    labels?: Record<string, string> | undefined;
 }
 export interface ListGroupsRequest {
     /** Counts also requests each group's counts, for which all partitions are asked. */
@@ -3058,6 +3358,8 @@ export interface CreateKeyRequest {
      * Such a key publishes to one repository.
      */
     webhook?: string | undefined;
+    /** If `sqs` is true, the key also has an access key id, so that clients of SQS can sign requests with it. */
+    sqs?: boolean | undefined;
     limits?: LimitsInput | undefined;
     /** Expires is the key's lifetime. 0 means that it never expires. */
     expiresMs?: number | undefined;
@@ -3185,6 +3487,12 @@ export declare class Admin {
     listGroups(request?: ListGroupsRequest, options?: AdminOptions): Promise<ListGroupsResponse>;
     /** GetGroup returns one group. */
     getGroup(group: string, options?: AdminOptions): Promise<Group>;
+    /**
+     * ResolveGroup returns a group's settings from the node's own copy, which may be a moment old. It is cheap
+     * enough for every request of an adapter. A key may call it for a group that it works for, or to whose
+     * repositories it may publish.
+     */
+    resolveGroup(group: string, options?: AdminOptions): Promise<ResolveGroupResponse>;
     /**
      * GetGroupHistory returns a group's current counts and flow, its traffic in the last hour, and a forecast
      * of its demand.

@@ -30,6 +30,10 @@ export interface PacketOptions {
     unordered?: boolean | undefined;
     /** If true, the node derives the id from the content, its encoding, the kind and the metadata. */
     idByContent?: boolean | undefined;
+    /** The id lasts for exactly this long, from a second to 7 days, even if the packet waits longer. It replaces the dedup window. */
+    idWindowMs?: number | undefined;
+    /** If true and the repository is new, the node forgets the repository once it is idle. Its sequences need not start at 1. */
+    forgetIdle?: boolean | undefined;
     /** If true, the client sends a CRC-32C, so that the node detects damage in transit. Otherwise the node computes the CRC when the packet arrives. */
     checksum?: boolean | undefined;
 }

@@ -6,7 +6,7 @@ import { crc32c } from "./crc32c.js";
 import { varintSize } from "./writer.js";
 export const PACKET_OPTIONS = [
     "id", "kind", "metadata", "priority", "contentEncoding", "timeToLiveMs", "deliverAfterMs",
-    "createdAt", "traceparent", "cost", "unordered", "idByContent", "checksum",
+    "createdAt", "traceparent", "cost", "unordered", "idByContent", "idWindowMs", "forgetIdle", "checksum",
 ];
 const PRIORITIES = ["normal", "high", "low"];
 const ENCODINGS = ["identity", "gzip", "zstd"];
@@ -14,6 +14,7 @@ const MAX_CONTENT = 8 << 20;
 const MAX_REPO = 512;
 const UNORDERED_SUFFIX = 43;
 const MAX_DURATION_MS = 9e12; // the node counts nanoseconds in 63 bits
+const MAX_ID_WINDOW_MS = 7 * 24 * 3600 * 1000;
 const NO_BYTES = new Uint8Array();
 /** Throws an InvalidArgumentError unless `repo` is a valid repository name. */
 export function checkRepo(repo, unordered = false) {
@@ -73,6 +74,11 @@ function writeOptions(writer, o) {
     if (o.cost !== undefined)
         writer.uint(16, checkInteger("cost", o.cost, 0, 0xffffffff));
     writer.bool(17, checkFlag("unordered", o.unordered)).bool(18, checkFlag("idByContent", o.idByContent));
+    if (o.idWindowMs !== undefined)
+        writer.time(22, Math.ceil(checkNumber("idWindowMs", o.idWindowMs, 1000, MAX_ID_WINDOW_MS)));
+    writer.bool(23, checkFlag("forgetIdle", o.forgetIdle));
+    if (o.idWindowMs && !o.id && !o.idByContent)
+        throw invalid("idWindowMs", "needs an id: set id or idByContent");
     if (o.timeToLiveMs && o.deliverAfterMs && o.deliverAfterMs >= o.timeToLiveMs)
         throw invalid("deliverAfterMs", "must be shorter than timeToLiveMs");
     if (o.idByContent && o.id)
