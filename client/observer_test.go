@@ -119,7 +119,7 @@ func TestEachPublishedPacketIsReportedOnce(t *testing.T) {
 			testkit.Equal(t, "events", strings.Join(got, ", "), want)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		start, p, bad := time.Now(), fullPacket(), &Packet{RepoID: "r", Priority: 9}
+		start, p, bad := time.Now(), plainPacket(), &Packet{RepoID: "r", Priority: 9}
 		background(func() []any { return testkit.Values(s.Publish(ctx, p)) })
 		elapse(time.Second)
 		r := s.next("a:1", 0)

@@ -369,7 +369,7 @@ func TestEvictionKeepsLanesInUse(t *testing.T) {
 func TestAbandonedPacketIsResentAsItWas(t *testing.T) {
 	withScript(t, "a:1", func(t *testing.T, s *scriptedClient) {
 		ctx, cancel := context.WithCancel(t.Context())
-		p := fullPacket()
+		p := plainPacket()
 		out := background(func() []any { return testkit.Values(s.Publish(ctx, p)) })
 		cancel()
 		testkit.Equal(t, "code", ErrorCode(lastError(out)), CodeUnknown)

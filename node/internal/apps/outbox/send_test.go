@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/internal/testkit"

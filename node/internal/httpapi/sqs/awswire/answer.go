@@ -58,7 +58,7 @@ func (e *Error) Answer(p Protocol, h http.Header, requestID string) []byte {
 		h.Set("X-Amzn-Query-Error", kind.query+";"+fault) // with this header, SDKs report the same code in both protocols
 		return append(appendJSONText(appendAll(nil, `{"__type":"`, kind.jsonType, `","message":`), e.Message), '}')
 	}
-	if p == QueryJSON {
+	if p == QueryJSON && e.Code != MissingAction { // SQS does not know the protocol of a request without an action
 		body := appendJSONText(appendAll(nil, `{"Error":{"Type":"`, fault, `","Code":"`, kind.query, `","Message":`), e.Message)
 		return appendAll(body, `},"RequestId":"`, requestID, `"}`)
 	}
