@@ -83,6 +83,7 @@ var placeholders = map[string][]string{
 	"[TENANT=]RATE": {"stringArray"},
 	"RATE":          {"string"},
 	"NAME=PERCENT":  {"string"},
+	"NAME=TEXT":     {"stringArray"},
 }
 
 func TestPlaceholdersAreTypesOrUnits(t *testing.T) {

@@ -11,7 +11,7 @@ func TestVariantOfAGroup(t *testing.T) {
 		says(t, 0, "canary, 2.5% of the repositories", "x-debug-tag=canary", "20% of its settlements fail")
 	cli(t, "", "group", "set", "ci", "--variant", "canary=5%").says(t, 0, "canary, 5% of")
 	cli(t, "", "group", "show", "ci", "--output", "json").
-		says(t, 0, `"variant":"canary","variant_share":"5%","variant_match":"x-debug-tag=canary","variant_max_failures":"20%"}`)
+		says(t, 0, `"variant":"canary","variant_share":"5%","variant_match":"x-debug-tag=canary","variant_max_failures":"20%"`)
 	cli(t, "", "group", "set", "ci", "--variant", "canary=5").says(t, 2, "--variant", "canary=5%")
 	for _, text := range []string{"canary 5%", "canary:5%", "canary,5 %", "canary=", "=", "5%"} {
 		cli(t, "", "group", "set", "ci", "--variant", text).says(t, 2, "--variant", "canary=5%")
