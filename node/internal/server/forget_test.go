@@ -14,7 +14,7 @@ func TestIDWindowAndForgetIdleThroughEachNode(t *testing.T) {
 	t.Parallel()
 	throughEachNode(t, func(t *testing.T, h keyHolder) {
 		h.n.publish("headers", "x", h.headers("Waystation-Packet-Id", "id", "Waystation-Id-Window", "5m", "Waystation-Forget-Idle", "true")...)
-		h.mustHTTP("POST /v1/repos/json/packets", `{"packet_id":"id","id_window":"300s","forget_idle":true}`, nil)
+		h.mustHTTP("POST /v1/packets", `{"packets":[{"repo_id":"json","packet_id":"id","id_window":"300s","forget_idle":true}]}`, nil)
 		for _, repo := range []string{"headers", "json"} {
 			h.want("GET /v1/repos/"+repo+"/packets/id", "", codes.OK, `"id_window":"300s"`, `"forget_idle":true`)
 			testkit.Equal(t, "a resend", h.publishFields(`"repo_id":"`+repo+`","packet_id":"id","id_window":"1s"`).GetDuplicate(), true)
