@@ -3,8 +3,11 @@ package wire
 // MaxDurationMs is the longest time to live or delay: ten years of 365 days.
 const MaxDurationMs = 10 * 365 * 24 * 3600 * 1000
 
-// MinIDWindowMs and MaxIDWindowMs limit a packet's id_window.
-const MinIDWindowMs, MaxIDWindowMs = 1000, 7 * 24 * 3600 * 1000
+// These limit a packet's id_window.
+const (
+	MinIDWindowMs = 1000
+	MaxIDWindowMs = 7 * 24 * 3600 * 1000
+)
 
 // IsIDWindow reports whether a packet's id_window is within its limits.
 func IsIDWindow(ms int64) bool { return MinIDWindowMs <= ms && ms <= MaxIDWindowMs }

@@ -131,7 +131,9 @@ func TestWebPagesCannotUseSQSWithoutAKey(t *testing.T) {
 	for _, h := range []*Handler{f.http, New(f.calls, Config{Listen: "0.0.0.0:0", Health: f.health, BodyBytes: 1 << 20})} {
 		s := withFakeSQS(h)
 		for _, headers := range [][]string{
-			{"Origin", "https://other.example"}, {"Origin", "null"}, {"Sec-Fetch-Site", "cross-site"},
+			{"Origin", "https://other.example"},
+			{"Origin", "null"},
+			{"Sec-Fetch-Site", "cross-site"},
 			{"Host", "rebound.example", "Origin", "http://rebound.example"},
 		} {
 			wantAnswer(t, h, formRequest(t, "/", "Action=A", headers...), "403 .*<Code>AccessDenied<")

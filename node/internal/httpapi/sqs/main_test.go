@@ -71,7 +71,8 @@ func withNode(t *testing.T, test func(c *client)) {
 			post: func(ctx context.Context, header http.Header, body []byte) []byte {
 				request := testkit.Must(http.NewRequestWithContext(ctx, http.MethodPost, endpoint, bytes.NewReader(body)))
 				request.Header = header
-				response := testkit.Must(transport.RoundTrip(request))
+				response, err := transport.RoundTrip(request)
+				testkit.NoError(t, err)
 				defer response.Body.Close()
 				return testkit.Must(io.ReadAll(response.Body))
 			},
