@@ -72,7 +72,9 @@ export const hasLines = ({ name, default_key }: Setting) => Boolean(default_key)
 
 /** Writes one NAME=TEXT on each line. A text that `labelsOf` could misread is quoted as in JSON. */
 function labelLines(labels: Record<string, string>): string {
-  const quoted = Object.entries(labels).map(([name, text]) => [name, /^["\s]|\s$|[\r\n]/.test(text) ? JSON.stringify(text) : text] as const);
+  const quoted = Object.entries(labels).map(
+    ([name, text]) => [name, /^["\s]|\s$|[\r\n]/.test(text) ? JSON.stringify(text) : text] as const,
+  );
   return linesOf(Object.fromEntries(quoted), "");
 }
 
