@@ -25,7 +25,13 @@ type openLease struct {
 	hasOtherPriorities bool // the lane had packets of other priorities
 	suspect            bool // the first packet may have crashed its workers
 	startsFirst        bool // see Delivery.StartsFirst
+	anyOrder           bool // settlements may go ahead: see settle_ahead.go
 
+	priority    repository.Priority
+	expired     *repository.ExpiredLeases // earlier attempts at the packets after the first
+	storedEndMs int64                     // the stored end at the grant or at the start of the term, as log time; 0: none
+
+	times     *lease.EndTimes            // not nil if the lease has a stored end; guarded by leader.mu
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
 	expiring  bool                       // an expiry command is in flight; guarded by leader.mu
 	expiresAt atomic.Int64               // in ns on the monotonic clock
@@ -45,11 +51,14 @@ type openLease struct {
 	promisedMs  int64         // wall-clock time until which the worker may rely on the lease
 	settledAt   time.Duration // when packets were last settled
 	timing      leaseTiming
+
+	refusedSeq repository.Seq // the first packet whose settlement on a stream was refused, or 0
 }
 
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
+		anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()
 	l.batch.Reset(res.Packets)
@@ -61,20 +70,23 @@ func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res 
 
 func (l *openLease) key() laneKey { return laneKey{l.s.g.id, l.repo} }
 
-// endsAt reports whether the lease ends at the given sequence, as far as this leader knows.
-func (l *openLease) endsAt(last repository.Seq) bool {
+// canResume reports whether this record still describes the lease, whose unsettled packets are given.
+func (l *openLease) canResume(unsettled []repository.GrantedPacket) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.batch.Last() == last
+	return l.batch.CanResume(unsettled)
 }
 
 func (l *openLease) length() time.Duration { return time.Duration(l.leaseMs) * time.Millisecond }
 
 // restart makes the lease run for its full length from now.
 func (l *openLease) restart(now time.Duration) (until time.Duration) {
-	until = now + l.length()
-	l.expiresAt.Store(int64(until))
-	return until
+	return l.runUntil(now + l.length())
+}
+
+func (l *openLease) runUntil(end time.Duration) time.Duration {
+	l.expiresAt.Store(int64(end))
+	return end
 }
 
 // isExpired reports whether the lease's time has passed. Its expiry may not be applied yet.
@@ -173,14 +185,16 @@ func (l *openLease) refundable(unstarted uint32) uint32 {
 }
 
 // expiry returns the command that ends an expired lease. The command counts an attempt only if the worker has
-// received at least one of the unsettled packets, and the cluster is not to blame.
+// received at least one of the unsettled packets, and the cluster is not to blame. The caller holds the leader's lock.
 func (l *openLease) expiry() repository.Settle {
-	excused := l.wasLostInOutage()
+	excused := l.times == nil && l.wasLostInOutage() // a stored end does not depend on the worker's connection
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := repository.Settle{Group: l.s.g.id, Repo: nocopy.Bytes(l.repo), Token: l.token, Kind: repository.SettleExpire, Unstarted: l.refundable(l.batch.Unstarted())}
 	if excused || !l.redelivered && l.batch.NoneDelivered() {
 		s.Kind = repository.SettleRelease
+	} else if l.times != nil {
+		s.Failed = l.batch.LastReceived()
 	}
 	return s
 }
@@ -197,8 +211,9 @@ func (l *openLease) wasLostInOutage() bool {
 func (l *openLease) markResumed(now time.Duration) { l.resumedAt.Store(max(int64(now), 1)) }
 
 // endExpired ends a lease whose expiry was applied. The packets that the worker holds keep using
-// its credit until the worker is heard from, so that a hung worker gets no more.
-func (l *openLease) endExpired() { l.endWith(refusedStale, true) }
+// its credit until the worker is heard from, so that a hung worker gets no more. That does
+// not apply if the worker has requested the expiry.
+func (l *openLease) endExpired(requested bool) { l.endWith(refusedStale, !requested) }
 
 // end removes a lease that is no longer in the applied state. Its pending settlements are refused
 // with why, or as stale if why is nil.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/cadence"
 )
 
 // The bounds of a pull.
@@ -65,10 +66,12 @@ func (d *Service) Pull(ctx context.Context, cfg PullConfig) ([]Delivery, error) 
 		return nil, err
 	}
 	defer h.finishPull()
+	start := time.Now()
 	if h.redelivered == 0 {
+		h.awaitWindows(ctx, start)
 		h.SetCredit(uint32(h.Held()) + cfg.Max)
 	}
-	out, err := h.collect(ctx, int(cfg.Max), h.PullWait(wait))
+	out, err := h.collect(ctx, int(cfg.Max), start, h.PullWait(wait))
 	n := CountFitting(out, d.cfg.TakeBytes)
 	if rest := ReleaseSettlements(out[n:]); len(rest) > 0 {
 		h.Drain()
@@ -86,10 +89,26 @@ const groupCreationWait = 5 * time.Second
 // addition to its own wait.
 const windowLoadWait = 2 * time.Second
 
+// orderWait is how long a pull waits for all windows before it takes a lane.
+const orderWait = 100 * time.Millisecond
+
+// takesOldestFirst reports whether the connection gets the lanes in the order in which they became ready, across the
+// partitions. A group's limits prevent that, because they are borrowed for many lanes at once.
+func (h *Connection) takesOldestFirst() bool { return h.pull && !h.s.g.cfg.Load().HasLimits() }
+
+// awaitWindows keeps the window that loads first from overtaking the older lanes of other partitions.
+func (h *Connection) awaitWindows(ctx context.Context, start time.Time) {
+	for h.takesOldestFirst() && !h.s.g.windowsLoaded() {
+		if time.Since(start) >= orderWait || !cadence.Sleep(ctx, time.Millisecond) {
+			return
+		}
+	}
+}
+
 // collect takes packets until no more are pending, the reply is full, or the wait is over.
-func (h *Connection) collect(ctx context.Context, limit int, wait time.Duration) ([]Delivery, error) {
+func (h *Connection) collect(ctx context.Context, limit int, start time.Time, wait time.Duration) ([]Delivery, error) {
 	var out []Delivery
-	start, room := time.Now(), h.s.g.service.cfg.TakeBytes
+	room := h.s.g.service.cfg.TakeBytes
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for {

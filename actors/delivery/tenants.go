@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/repository"
 )
@@ -83,6 +85,9 @@ func (g *consumerGroup) pickInTurn(cb *commandBatch, priority repository.Priorit
 	from := len(cb.picked)
 	for range n {
 		pl, _ := g.earliestTurn(priority)
+		if cb.oldestFirst {
+			pl = cmp.Or(g.oldestOfSoleTenant(priority), pl)
+		}
 		if pl == nil {
 			break
 		}
@@ -121,19 +126,50 @@ func (g *consumerGroup) earliestTurn(priority repository.Priority) (earliest *pa
 	return earliest, turn
 }
 
-// firstLane describes a window's first lane of a priority. Sessions read it without a lock.
+// oldestOfSoleTenant returns the partition whose first lane of a priority has waited longest, if one tenant has all
+// ready lanes. Turns then have no purpose, and would mix that tenant's lanes. Otherwise it returns nil.
+func (g *consumerGroup) oldestOfSoleTenant(priority repository.Priority) (oldest *partitionLeader) {
+	var sinceMs int64
+	var sole uint64
+	for _, pl := range g.service.liveLeaders() {
+		w := g.windows.Load(pl.id)
+		if w == nil || w.ready[priority].Load() == 0 {
+			continue
+		}
+		ms, tenant := w.first[priority].sinceMs.Load(), w.first[priority].soleTenant.Load()
+		if sole = cmp.Or(sole, tenant); tenant == 0 || tenant != sole {
+			return nil
+		}
+		if oldest == nil || ms < sinceMs {
+			oldest, sinceMs = pl, ms
+		}
+	}
+	return oldest
+}
+
+// firstLane describes a window's first lane of a priority. Sessions read it without a lock. It is outdated while no lane is ready.
 type firstLane struct {
-	turn    atomic.Uint64 // the bits of a float64
-	sinceMs atomic.Int64
+	turn       atomic.Uint64 // the bits of a float64
+	sinceMs    atomic.Int64
+	soleTenant atomic.Uint64 // a hash of the tenant that has all these lanes, or 0
 }
 
 // publishTurns updates w.first. The caller holds the leader's lock.
 func (w *readyWindow) publishTurns() {
 	for r := range repository.Priority(repository.Priorities) {
-		if r == repository.PriorityHigh || w.fairness.FairBy != "" {
-			w.first[r].turn.Store(math.Float64bits(w.FirstTurn(r)))
-			w.first[r].sinceMs.Store(w.FirstSince(r))
+		if w.Ready(r) == 0 {
+			continue
 		}
+		first := &w.first[r]
+		first.turn.Store(math.Float64bits(w.FirstTurn(r)))
+		if first.sinceMs.Store(w.FirstSince(r)); w.fairness.FairBy == "" {
+			continue
+		}
+		var hash uint64
+		if tenant := w.SoleTenant(r); tenant != "" {
+			hash = xxhash.Sum64String(tenant)
+		}
+		first.soleTenant.Store(hash)
 	}
 	w.setPromoted(w.FirstTurn(repository.PriorityHigh) < 0)
 }

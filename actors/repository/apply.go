@@ -82,7 +82,7 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyPublish(body, off, true)
 	case cmdGrant, cmdGrantInTurn, cmdGrantCosted, cmdGrantAhead:
 		return m.applyGrant(kind, body)
-	case cmdSettle, cmdSettleCosted:
+	case cmdSettle, cmdSettleCosted, cmdSettleAhead:
 		return m.applySettle(kind, body)
 	case cmdNext:
 		return m.applyNext(body, off)
@@ -94,6 +94,8 @@ func (m *Machine) applyCommand(kind byte, body []byte, off int) error {
 		return m.applyBorrow(body)
 	case cmdRecharge:
 		return m.applyRecharge(body)
+	case cmdRenew:
+		return m.applyRenewal(body)
 	case cmdExpire, cmdSweep, cmdHousekeep, cmdPark, cmdRemove:
 		return m.applyMaintenance(kind, body)
 	case cmdConfigure:

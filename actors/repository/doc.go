@@ -36,6 +36,8 @@
 //	grant a lease              grant.go         applyGrant, grantLane
 //	add packets to a lease     grow.go          growLease, mayGrow
 //	settle or expire a lease   settle.go        applySettle, settleLane, endLease
+//	settle ahead, or late      settle_ahead.go  settleAhead, settleLate
+//	store a lease's end        renew.go         applyRenewal
 //	expire by time to live     expire.go        applyExpire
 //	sweep by retention         sweep.go         applySweep
 //	drop old ids, producers    housekeep.go     applyHousekeep
@@ -70,6 +72,7 @@
 //	decision                            file                function
 //	duplicate by packet id              state/ids.go        FindID
 //	an id beyond the dedup window       state/ids.go        findWaitingID
+//	an id with its own window           waiting_id.go       rememberPacketID
 //	a known id that is no resend        id_reuse.go         findDuplicate
 //	duplicate, gap or fence by position state/repo_reads.go CheckPosition
 //	sequence, full backlog              publish.go          applyPacket
@@ -78,6 +81,7 @@
 //	back-off or dead letter             settle.go           failCharged
 //	skip, block or park                 order_policy.go     applyOrderPolicy
 //	expiry by a group's time to live    expire.go           expireHeadByGroupTTL
+//	expiry without a dead letter        expire_delete.go    dropIfExpired, extendedRetentionMs
 //	when a lane is ready                state/lane_reads.go ReadyTimes
 //	when a settled packet is deleted    retained.go         advanceCursor
 //	the same with kinds, keep or a seek unclaimed.go        releasePassed
@@ -90,6 +94,7 @@
 //	a packet that leaves one lane       gap.go              takeFromLane
 //	a grant within the group's limits   limits.go           chargeLease; Allowance in state/limits.go
 //	when an unordered repository ends   finished.go         canFinish; expireUnordered in unordered.go
+//	a new repository's first sequence   forget_idle.go      beginRepo
 //
 // # State
 //

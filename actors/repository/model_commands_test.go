@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/internal/protocol/wire"
@@ -58,9 +59,9 @@ func (m *referenceModel) anyGroup() GroupID { return GroupID(1 + m.rng.IntN(mode
 func (m *referenceModel) group(g GroupID) modelCommand {
 	cfg := DefaultGroupConfig(m.ns.Qualify(fmt.Sprintf("g%d", g)))
 	cfg.ID, cfg.MaxAttempts, cfg.MaxBatch = g, uint64(1+m.rng.IntN(4)), uint64(2+m.rng.IntN(5))
-	cfg.OrderPolicy = OrderPolicy(m.rng.IntN(3))
+	cfg.OrderPolicy, cfg.LateDone = OrderPolicy(m.rng.IntN(3)), m.anyOrder && g != 1
 	if m.fails {
-		cfg.MaxAttempts, cfg.BackoffBaseMs, cfg.BackoffMaxMs = uint64(9+m.rng.IntN(5)), 1, 1+uint64(m.rng.IntN(100))
+		cfg.MaxAttempts, cfg.BackoffBaseMs, cfg.BackoffMaxMs = uint64(m.anyOf(9, 10, 11, 12, 0)), 1, 1+uint64(m.rng.IntN(100))
 	}
 	if m.rng.IntN(2) == 0 {
 		cfg.TimeToLiveMs = uint64(m.rng.IntN(m.anyOf(5*second, 20*minute, modelRetention+hour)))
@@ -195,6 +196,11 @@ func (m *referenceModel) packet(r *modelRepo) *PublishPacket {
 	}
 	if m.rng.IntN(3) == 0 {
 		it.ID = []byte(r.cancels.usableID(fmt.Sprint("id", m.rng.IntN(12))))
+		if m.idWindows && m.rng.IntN(3) > 0 {
+			window := time.Duration(m.anyOf(second, 30*second, 5*minute, 3*hour)) * time.Millisecond
+			content = packet(string(wire.AppendPacket(it.Raw, &wire.PacketFields{IDWindow: window})))
+			it.Raw, it.RawCRC, it.ContentCRC = content.Raw, content.RawCRC, content.ContentCRC
+		}
 		if x, ok := r.ids[string(it.ID)]; ok && m.rng.IntN(2) == 0 { // the same packet again
 			p := r.packets[x.seq-1]
 			it.Raw, it.RawCRC, it.ContentCRC = []byte(p.content), p.crc, p.crc
@@ -256,7 +262,9 @@ func (m *referenceModel) settleIn(r *modelRepo, g GroupID) modelCommand {
 				s.Kind = x.Kind
 			}
 		case s.Token != 0:
-			m.fill(&s, l.held)
+			if m.fill(&s, l.held); m.anyOrder {
+				m.addAhead(l, &s)
+			}
 			if m.fails && m.rng.IntN(8) > 0 { // its first packet
 				s.Kind, s.Through, s.Failed, s.RetryAfterMs = []SettleKind{SettleRetry, SettleExpire}[m.rng.IntN(2)], 0, l.held[0].seq, 0
 			}
@@ -264,7 +272,7 @@ func (m *referenceModel) settleIn(r *modelRepo, g GroupID) modelCommand {
 	}
 	if m.rng.IntN(16) == 0 {
 		s.Token = Token(m.rng.Uint64N(m.index() + 3))
-		s.Through = 0
+		s.Through, s.Ahead = 0, nil
 	}
 	if !s.Kind.IsFailure() {
 		s.Failed = 0
@@ -287,7 +295,7 @@ func (m *referenceModel) fill(s *Settle, held []*modelPacket) {
 	}
 	for _, p := range held {
 		if m.rng.IntN(3) == 0 {
-			left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, Data: fmt.Appendf(nil, "result of %d", p.seq)}
+			left := WorkerResult{Kind: []byte(m.kindOf(p.seq)), ID: []byte(p.id), ContentCRC: p.crc, IDHasWindow: p.idWindow() != 0, Data: fmt.Appendf(nil, "result of %d", p.seq)}
 			s.Results = append(s.Results, SettleResult{Seq: p.seq, Result: left.Append(nil)})
 		}
 	}

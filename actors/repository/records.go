@@ -15,6 +15,7 @@ type (
 	Ref             = record.Ref
 	Worker          = record.Worker
 	Failure         = record.Failure
+	ExpiredLeases   = record.ExpiredLeases
 	SettleKind      = record.SettleKind
 	Mark            = record.Mark
 	MarkKind        = record.MarkKind
@@ -108,6 +109,7 @@ const (
 	LevelFinished      = record.LevelFinished
 	LevelTenants       = record.LevelTenants
 	LevelSplits        = record.LevelSplits
+	LevelQueues        = record.LevelQueues
 
 	second, minute, hour, day = record.Second, record.Minute, record.Hour, record.Day
 )
@@ -120,6 +122,9 @@ func DefaultGroupConfig(name string) GroupConfig { return record.DefaultGroupCon
 
 // ValidatePatterns returns the first fault of one list of a [Filter].
 func ValidatePatterns(list []string) error { return record.ValidatePatterns(list) }
+
+// PatternsOverlap reports whether some name matches two lists of patterns.
+func PatternsOverlap(a, b []string) bool { return record.PatternsOverlap(a, b) }
 
 // PriorityOf converts a value of the public enum.
 func PriorityOf(enum uint8) Priority { return record.PriorityOf(enum) }

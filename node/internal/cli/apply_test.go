@@ -176,3 +176,25 @@ func TestApplyChecksTheFeatureLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestApplyLeavesAQueueAQueue(t *testing.T) {
+	startNode(t)
+	cli(t, "", "group", "create", "q", "--repos", "sqs/q/x/*", "--max-attempts", "0", "--labels", "sqs.CreatedTimestamp=1", "--labels", "old=x").says(t, exitOK)
+	const file = "namespaces:\n  default:\n    groups:\n      q: {rate_limit: 50/m, labels: {owner: me}}\n"
+	cli(t, file, "apply", "-f", "-").says(t, exitOK, "rate_limit")
+	cli(t, file, "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "", "group", "show", "q").says(t, exitOK, "unlimited", "label sqs.CreatedTimestamp", "label owner")
+}
+
+func TestLabelsAndExpiryByFlagsAndByFile(t *testing.T) {
+	startNode(t)
+	cli(t, "", "group", "create", "q", "--max-attempts", "0", "--on-expiry", "delete", "--labels", `policy={"a":1,"b":"c=d"}`, "--labels", "team=x").
+		says(t, exitOK, "unlimited", "delete", `{"a":1,"b":"c=d"}`, "label team")
+	const group = "namespaces:\n  default:\n    groups:\n      q:\n        on_expiry: delete\n"
+	cli(t, group+"        max_attempts: 0\n", "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	replaced := group + "        labels: {team: a b}\n"
+	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "max_attempts: 0 -> 5", `-> {team: "a b"}`)
+	cli(t, replaced, "apply", "-f", "-").says(t, exitOK, "nothing to change")
+	cli(t, "", "group", "set", "q", "--labels", "team=").says(t, exitOK)
+	cli(t, "", "group", "set", "q", "--labels", "team").says(t, exitUsage, "want NAME=TEXT")
+}

@@ -11,7 +11,7 @@ import (
 type HeadAttempts struct {
 	Seq         Seq
 	Attempts    uint32
-	NotBeforeMs int64 // end of the back-off; if not 0, the packet has failed and is delivered alone
+	NotBeforeMs int64 // end of the back-off; if not 0, the packet has failed, and is delivered alone unless attempts are unlimited
 	Failures    FailureHistory
 }
 
@@ -138,7 +138,7 @@ func (h *HeadAttempts) DeadReason(maxAttempts uint64, rejected bool) Reason {
 	switch {
 	case rejected:
 		return ReasonRejected
-	case uint64(h.Attempts) < maxAttempts:
+	case maxAttempts == 0 || uint64(h.Attempts) < maxAttempts:
 		return 0
 	case h.Failures.AllSilent():
 		return ReasonPoison

@@ -6,10 +6,22 @@ import (
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
+// MayForget reports whether a repository with this name may be finished, or may have been forgotten.
+func (st *Partition) MayForget(id []byte) bool {
+	if wire.IsUnorderedRepo(id) {
+		return st.LevelCostly()
+	}
+	if !st.LevelQueues() || st.FinishedSeq == 0 && st.ForgottenSeq == 0 {
+		return false
+	}
+	ns := st.Namespace(namespace.Of(id))
+	return ns != nil && ns.Idle.Covers(namespace.Plain(id))
+}
+
 // findFinished loads a finished repository into the cache, with all its lanes. It returns nil if no bucket has
 // the repository. hash is the name's filter hash, which is the same in the buckets' filters.
 func (st *Partition) findFinished(id []byte, hash uint64) (*Repo, error) {
-	if !st.LevelFinished() || !wire.IsUnorderedRepo(id) {
+	if !st.LevelFinished() || !st.MayForget(id) {
 		return nil, nil
 	}
 	for b := range st.BucketsOf(st.Namespace(namespace.Of(id))) {

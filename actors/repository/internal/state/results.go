@@ -38,6 +38,9 @@ func (st *Partition) readResult(id record.GroupID, repo []byte, seq record.Seq, 
 	*x = Result{Seq: seq}
 	newestMs := int64(0)
 	for b := range st.BucketsOf(st.Namespace(namespace.Of(repo))) {
+		if b.Timed {
+			continue
+		}
 		key := st.Keys.Result(b.ID, id, string(repo), seq)
 		v, ok, err := st.Get(key)
 		if err != nil {
@@ -90,6 +93,7 @@ const (
 	SkippedByDiscard   SkipCause = 3 // the packet's dead letter was discarded
 	SkippedByCancel    SkipCause = 4 // the packet was cancelled only in this group
 	SkippedBySuccessor SkipCause = 5 // queries report StateSuperseded instead
+	SkippedByExpiry    SkipCause = 6 // the group has record.ExpiryDelete
 )
 
 // String returns the cause's name in the API, or "" for 0.
@@ -103,6 +107,8 @@ func (c SkipCause) String() string {
 		return "discarded"
 	case SkippedByCancel:
 		return "cancelled"
+	case SkippedByExpiry:
+		return "expired"
 	}
 	return ""
 }
