@@ -62,7 +62,8 @@ func TestErrors(t *testing.T) {
 	}{
 		{QueueDoesNotExist, 400, "com.amazonaws.sqs#QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", "Sender"},
 		{QueueNameExists, 400, "com.amazonaws.sqs#QueueNameExists", "QueueAlreadyExists", "Sender"},
-		{PurgeQueueInProgress, 403, "com.amazonaws.sqs#PurgeQueueInProgress", "AWS.SimpleQueueService.PurgeQueueInProgress", "Sender"},
+		{EmptyBatchRequest, 400, "com.amazonaws.sqs#EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest", "Sender"},
+		{RequestThrottled, 403, "com.amazonaws.sqs#RequestThrottled", "RequestThrottled", "Sender"},
 		{MissingParameter, 400, "com.amazon.coral.service#MissingRequiredParameterException", "MissingParameter", "Sender"},
 		{ServiceUnavailable, 503, "com.amazonaws.sqs#ServiceUnavailable", "ServiceUnavailable", "Receiver"},
 	} {

@@ -33,45 +33,38 @@ const (
 	BatchEntryIDsNotDistinct     = "BatchEntryIdsNotDistinct"
 	BatchRequestTooLong          = "BatchRequestTooLong"
 	EmptyBatchRequest            = "EmptyBatchRequest"
-	InvalidAddress               = "InvalidAddress"
 	InvalidAttributeName         = "InvalidAttributeName"
 	InvalidAttributeValue        = "InvalidAttributeValue"
 	InvalidBatchEntryID          = "InvalidBatchEntryId"
-	InvalidIDFormat              = "InvalidIdFormat"
 	InvalidMessageContents       = "InvalidMessageContents"
 	InvalidSecurity              = "InvalidSecurity"
-	MessageNotInflight           = "MessageNotInflight"
 	OverLimit                    = "OverLimit"
-	PurgeQueueInProgress         = "PurgeQueueInProgress"
-	QueueDeletedRecently         = "QueueDeletedRecently"
 	QueueDoesNotExist            = "QueueDoesNotExist"
 	QueueNameExists              = "QueueNameExists"
 	ReceiptHandleIsInvalid       = "ReceiptHandleIsInvalid"
 	RequestThrottled             = "RequestThrottled" // SDKs retry this error
 	ResourceNotFound             = "ResourceNotFoundException"
 	TooManyEntriesInBatchRequest = "TooManyEntriesInBatchRequest"
-	UnsupportedOperation         = "UnsupportedOperation"
 )
 
 // The errors that all services of AWS have.
 const (
-	AccessDenied                = "AccessDenied"
-	IncompleteSignature         = "IncompleteSignature"
-	InternalError               = "InternalError" // SDKs retry this error
-	InvalidAction               = "InvalidAction"
-	InvalidClientTokenID        = "InvalidClientTokenId"
-	InvalidParameterCombination = "InvalidParameterCombination"
-	InvalidParameterValue       = "InvalidParameterValue"
-	MalformedInput              = "MalformedInput"
-	MalformedQueryString        = "MalformedQueryString"
-	MissingAction               = "MissingAction"
-	MissingAuthenticationToken  = "MissingAuthenticationToken"
-	MissingParameter            = "MissingParameter"
-	RequestEntityTooLarge       = "RequestEntityTooLarge"
-	RequestExpired              = "RequestExpired"
-	RequestTimeout              = "RequestTimeout"     // SDKs retry this error
-	ServiceUnavailable          = "ServiceUnavailable" // SDKs retry this error
-	SignatureDoesNotMatch       = "SignatureDoesNotMatch"
+	AccessDenied               = "AccessDenied"
+	IncompleteSignature        = "IncompleteSignature"
+	InternalError              = "InternalError" // SDKs retry this error
+	InvalidAction              = "InvalidAction"
+	InvalidClientTokenID       = "InvalidClientTokenId"
+	InvalidParameterValue      = "InvalidParameterValue"
+	MalformedInput             = "MalformedInput"
+	MalformedQueryString       = "MalformedQueryString"
+	MissingAction              = "MissingAction"
+	MissingAuthenticationToken = "MissingAuthenticationToken"
+	MissingParameter           = "MissingParameter"
+	RequestEntityTooLarge      = "RequestEntityTooLarge"
+	RequestExpired             = "RequestExpired"
+	RequestTimeout             = "RequestTimeout"     // SDKs retry this error
+	ServiceUnavailable         = "ServiceUnavailable" // SDKs retry this error
+	SignatureDoesNotMatch      = "SignatureDoesNotMatch"
 )
 
 // kind says how an error is written.
@@ -90,20 +83,17 @@ const (
 func kindOf(code string) kind {
 	k := kind{http.StatusBadRequest, code, sqsType + code}
 	switch code {
-	case BatchEntryIDsNotDistinct, BatchRequestTooLong, EmptyBatchRequest, InvalidBatchEntryID, MessageNotInflight,
-		QueueDeletedRecently, TooManyEntriesInBatchRequest, UnsupportedOperation:
+	case BatchEntryIDsNotDistinct, BatchRequestTooLong, EmptyBatchRequest, InvalidBatchEntryID, TooManyEntriesInBatchRequest:
 		k.query = sqsQuery + code
-	case PurgeQueueInProgress:
-		k.status, k.query = http.StatusForbidden, sqsQuery+code
 	case QueueDoesNotExist:
 		k.query = sqsQuery + "NonExistentQueue"
 	case QueueNameExists:
 		k.query = "QueueAlreadyExists"
-	case InvalidAddress, ReceiptHandleIsInvalid, ResourceNotFound:
+	case ReceiptHandleIsInvalid, ResourceNotFound:
 		k.status = http.StatusNotFound
 	case InvalidSecurity, OverLimit, RequestThrottled:
 		k.status = http.StatusForbidden
-	case InvalidParameterValue, InvalidParameterCombination, IncompleteSignature:
+	case InvalidParameterValue, IncompleteSignature:
 		k.jsonType = coralType + code + "Exception"
 	case MissingParameter:
 		k.jsonType = coralType + "MissingRequiredParameterException"
