@@ -173,11 +173,8 @@ agree "$new" "after the update"
 [ "$(dead "$new")" = 40 ] || fail "dead letters are gone"
 "$new" namespace create acme > /dev/null || fail "the first new feature was refused"
 ! "$new" status | grep -q '^feature level *[0-7] of' || fail "a namespace did not raise the feature level"
-# A namespace closes the way back only to the builds that have none.
-if [ "${released_format:-6}" -ge 10 ]; then
-	"$new" upgrade --yes > /dev/null || fail "the upgrade was refused"
-	way_back closed
-fi
+"$new" upgrade --yes > /dev/null || fail "the upgrade was refused"
+way_back closed
 [ "$("$new" group list --namespace acme | wc -l)" = 1 ] || fail "groups are in another namespace than default"
 echo "-- a backlog that has left the log, by both builds' backups"
 for n in $(seq 41 80); do echo "packet $n"; done | split -l 1 - "$work/packet-z"

@@ -260,10 +260,16 @@ func (f *Raft) DamageLastEntry(p StateMachine) {
 }
 
 // InheritLogs takes over the logs of a stopped Raft, to simulate a restart.
-func (f *Raft) InheritLogs(old *Raft) { f.logs = old.logs }
+func (f *Raft) InheritLogs(old *Raft) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.logs = old.logs
+}
 
 // StartLogAt gives a raft group an empty log that is truncated up to index, as after a snapshot.
 func (f *Raft) StartLogAt(g storage.RaftGroupID, index uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.logs[g] = &fakeLog{leader: nobody, term: index, last: index, truncated: index, entries: map[uint64][]byte{}}
 }
 
