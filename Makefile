@@ -26,9 +26,9 @@ RACE_NODE   := ./node/...
 CONCURRENT   = $(foreach part,$(or $(PART),CORE CLIENT NODE),$(or $(RACE_$(part)),$(error PART must be CORE, CLIENT or NODE)))
 
 # Tests that `make race` skips, because each takes minutes under the race detector: whole clusters with
-# faults, and the store's conformance suite on a crashing disk. It still runs TestThreeNodesBecomeACluster,
+# faults, long simulations of limits, and the store's conformance suite on a crashing disk. It still runs TestThreeNodesBecomeACluster,
 # a rolling restart, calls on three nodes, the refusals and node/internal/route's clusters.
-WHOLE := ^(TestThreeToOneAndBack|TestLostNodeIsReplaced|TestBackFromALongAbsence|TestNodesOfOneMachine|TestAllStopped|TestRemovedNodeComesBack|TestVerifyAgrees|TestFlippedBitIsRebuilt|TestRestoreHasEverything|TestFullDiskIsWorkedFree|TestMutualTLSBetweenNodes|TestFlippedStateBitIsRebuilt|TestRecoverAfterTheMajority|TestRecoverTakesTheNewestCopies|TestCallWhileLeadersCrash|TestDamagedMetaIsReplaced|TestUnreadablePartitionIsRebuilt|TestNeededNodeIsNotRemoved|TestFlippedBitAnywhere|TestFailingDisk|TestDiskOfAnyVoter|TestBootstrapExpect|TestLossyConformance)$$
+WHOLE := ^(TestThreeToOneAndBack|TestLostNodeIsReplaced|TestBackFromALongAbsence|TestNodesOfOneMachine|TestAllStopped|TestRemovedNodeComesBack|TestVerifyAgrees|TestFlippedBitIsRebuilt|TestRestoreHasEverything|TestFullDiskIsWorkedFree|TestMutualTLSBetweenNodes|TestFlippedStateBitIsRebuilt|TestRecoverAfterTheMajority|TestRecoverTakesTheNewestCopies|TestCallWhileLeadersCrash|TestDamagedMetaIsReplaced|TestUnreadablePartitionIsRebuilt|TestNeededNodeIsNotRemoved|TestFlippedBitAnywhere|TestFailingDisk|TestDiskOfAnyVoter|TestBootstrapExpect|TestLossyConformance|TestPrioritiesShareALimit|TestTenantsShareALimitWhereverTheirRepositoriesAre|TestSharedLimitIsExactUsedAndDivided|TestLimitsTogetherAmongFaults|TestEachWindowOfALimitHolds)$$
 
 .PHONY: help
 help: ## List the targets
