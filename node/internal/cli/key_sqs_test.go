@@ -72,6 +72,21 @@ func TestKeyForSQS(t *testing.T) {
 	})
 }
 
+// A proxy may take plain HTTP from clients, and use TLS towards the node.
+func TestQueueURLHasTheSchemeOfTheProxy(t *testing.T) {
+	t.Parallel()
+	f := newCertFolder(t)
+	root := startTeamNode(t, f, "")
+	key := printedPair(t, root.run("", "key", "create", "app", "--sqs", "--allow", "admin")).SecretAccessKey
+	for forwarded, want := range map[string]string{"": "https", "http": "http"} {
+		headers := http.Header{"Authorization": {"Bearer " + key}, "X-Forwarded-Proto": {forwarded}}
+		_, body := tlsGet(t, "https://"+root.HTTP+"/?Action=CreateQueue&QueueName=q", mustLoadTLS(t, f.pem(certs.NodeCA), "", ""), headers)
+		if !strings.Contains(body, "<QueueUrl>"+want+"://") {
+			t.Errorf("X-Forwarded-Proto %q: %s", forwarded, body)
+		}
+	}
+}
+
 func TestOpenClusterVerifiesOnlyItsOwnAccessKeyIDs(t *testing.T) {
 	t.Parallel()
 	key := cli(t, "", "key", "generate").out
