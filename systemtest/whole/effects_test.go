@@ -24,6 +24,7 @@ var effects = []string{
 	"unordered", "unordered: forgotten and used again", "id by content: reused", "id by content: renewed", "copy under a known id",
 	"erased from the disks", "detached from a small log",
 	"partitions doubled", "doubling stopped halfway", "doubling resumed", "outage during a doubling",
+	"SQS: received", "SQS: hidden for another time", "SQS: refused ChangeMessageVisibilityBatch", "SQS: refused DeleteMessageBatch",
 }
 
 // tally counts how often each effect has occurred, summed over all seeds.

@@ -87,6 +87,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	admin := u.newJSONClient(rng)
 	operator := admin.createNamespace("ops", map[string]any{"keep": "1d"})
 	pusher := admin.createNamespace("pushes", map[string]any{"dedup_window": pushDedupWindow.String()})
+	queues := admin.createNamespace("queues", map[string]any{})
 	restarted := u.faults.begin()
 	u.cluster.cutPower()
 	restarted()
@@ -106,6 +107,7 @@ func runRandomUser(t *testing.T, seed uint64, unrest time.Duration, logger *slog
 	u.startTask(u.sharedLimitLoop)
 	u.startTask(func(rng *rand.Rand) { u.controlLoop(rng, operator) })
 	u.startTask(func(rng *rand.Rand) { u.pushLoop(rng, pusher) })
+	u.startTask(func(rng *rand.Rand) { u.sqsLoop(rng, queues) })
 	if seed%4 != 2 {
 		u.beforeFault = make(chan struct{})
 	}
