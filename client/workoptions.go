@@ -110,7 +110,7 @@ func (c *workConfig) validate() error {
 	errs.AddIf(c.concurrency < 1, "concurrency: %d, must be at least 1", c.concurrency)
 	errs.AddIf(c.credit < 0, "credit: %d is negative", c.credit)
 	errs.AddIf(c.maxBatch < 0, "max batch: %d is negative", c.maxBatch)
-	errs.AddIf(c.lease != 0 && (c.lease < time.Second || c.lease > 12*time.Hour), "lease: %v is not between 1s and 12h", c.lease)
+	errs.AddIf(c.lease != 0 && (c.lease < time.Second || c.lease > maxLease), "lease: %v is not between 1s and 12h", c.lease)
 	errs.AddIf(c.maxPackets < 0, "max packets: %d is negative", c.maxPackets)
 	errs.AddIf(c.exitAfterIdle < 0, "exit when empty: %v is negative", c.exitAfterIdle)
 	errs.AddIf(len(c.version) > maxWorkerVersion, "worker version: %d bytes, at most %d", len(c.version), maxWorkerVersion)

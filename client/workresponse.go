@@ -157,7 +157,7 @@ func (w *worker) handleResponse(resp *workResponse) {
 			continue
 		}
 		if sent, ok := w.ledger.onRenewalResult(l, a.LeaseToken, errorFromView(a.Error)); ok {
-			if !a.LeaseExpiresAt.IsZero() {
+			if extended := l.expiresAt > sent+l.leaseDuration; !extended && !a.LeaseExpiresAt.IsZero() {
 				w.clock.calibrate(wallClock.Add(sent-now), a.LeaseExpiresAt.Add(-l.leaseDuration))
 			}
 			w.schedule(l)

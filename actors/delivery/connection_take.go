@@ -109,7 +109,7 @@ func (h *Connection) appendDeliveries(dst []Delivery, list []handout) []Delivery
 // dequeue removes packets from the session's queue, up to the limits.
 func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 	s, size := h.s, 0
-	now := s.g.service.mono()
+	now, nowMs := s.g.service.mono(), time.Now().UnixMilli()
 	s.mu.Lock()
 	if s.conn != h || s.draining {
 		s.mu.Unlock()
@@ -126,6 +126,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 			continue
 		}
 		l.mu.Lock()
+		expiresMs := min(l.promisedMs, nowMs+int64(l.leaseMs)) // clients derive this node's clock from it, so it hides an extension
 		for len(list) < limit && size < maxBytes {
 			it, at, ok := l.batch.NextDelivery(now)
 			if !ok {
@@ -135,7 +136,7 @@ func (h *Connection) dequeue(limit, maxBytes int, list []handout) []handout {
 			if at == 0 {
 				attempt = l.attempt
 			}
-			list = append(list, handout{l: l, at: at, item: *it, attempt: attempt, expiresMs: l.promisedMs, redelivered: l.redelivered})
+			list = append(list, handout{l: l, at: at, item: *it, attempt: attempt, expiresMs: expiresMs, redelivered: l.redelivered})
 			size += int(it.Ref.Size())
 		}
 		empty := l.batch.Undelivered() == 0

@@ -93,6 +93,16 @@ func TestPlainRenewalNeverShortensAStoredEnd(t *testing.T) {
 	})
 }
 
+// Workers subtract the lease's length from a delivery's expiry, to estimate the node's clock.
+func TestRedeliveryOfAnExtendedLeaseStatesItsOwnLength(t *testing.T) {
+	withPulledLease(t, 5, func(t *testing.T, d *deliveryHarness, _ []Delivery) {
+		d.send("other", 1)
+		pull := PullConfig{LeaseMs: 60_000, Worker: "w"}
+		d.mustRenew(leaseFor(&d.pull(pull)[0], time.Hour))
+		testkit.Equal(t, "time left", d.pull(pull)[0].ExpiresMs-time.Now().UnixMilli(), 60_000)
+	})
+}
+
 func TestNewLeaderKeepsAStoredEnd(t *testing.T) {
 	for name, change := range map[string]func(*deliveryHarness){"election": func(d *deliveryHarness) { d.reelect("r") }, "split": (*deliveryHarness).split} {
 		for length, want := range map[time.Duration]time.Duration{

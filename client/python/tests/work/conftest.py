@@ -10,6 +10,7 @@ import threading
 import time
 import uuid
 from concurrent.futures import Future
+from datetime import datetime
 from urllib.parse import quote
 
 import pytest
@@ -69,6 +70,11 @@ class Queue:
         """Act as another worker and pull the available packets. Return (repository, sequence, attempt) tuples."""
         answer = self.http("POST", "/v1/groups/g/pull", {"max": 1000, "wait_ms": wait_ms})
         return sorted((d["repo_id"], int(d["sequence"]), d["attempt"]) for d in answer["deliveries"])
+
+    def is_extended(self, repo, token):
+        """Report whether a lease lasts for more than half an hour."""
+        answer = self.http("POST", "/v1/groups/g/renew", {"leases": [{"repo_id": repo, "lease_token": token}]})
+        return datetime.fromisoformat(answer["results"][0]["lease_expires_at"]).timestamp() > time.time() + 1800
 
     def workers(self):
         return self.http("GET", "/v1/groups/g/workers")["workers"]

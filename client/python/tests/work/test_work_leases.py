@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from waystation import CircuitBreaker, ClosedError, NotFoundError, OutcomeUnknownError
+from waystation import CircuitBreaker, ClosedError, InvalidArgumentError, NotFoundError, OutcomeUnknownError
 
 
 def test_a_handler_keeps_its_lease(queue):
@@ -97,6 +97,23 @@ def test_a_handler_is_cancelled_after_a_lease_without_a_stream(queue, nodes, cap
     assert "1 of 'a' has lost its lease (no node was reachable for 1 s): its handler is cancelled" in caplog.text
     nodes.start()
     assert queue.result("a") == b"false"
+
+
+def test_an_extended_lease_lasts_through_a_longer_outage(queue, nodes):
+    queue.send("a", "")
+    packets, end = [], threading.Event()
+    queue.start(lambda packet: packets.append(packet) or (end.wait() and [packet.attempt, packet.cancelled]), lease=2)
+    packet = queue.until(lambda: packets)[0]
+    with pytest.raises(InvalidArgumentError, match="between 0 and 43200 seconds"):
+        packet.extend_lease(13 * 3600)
+    packet.extend_lease(3600)
+    packet.extend_lease(0)
+    queue.until(lambda: queue.is_extended("a", packet.lease_token))
+    nodes.kill()
+    assert not packet.wait_cancelled(3)
+    nodes.start()
+    end.set()
+    assert queue.result("a") == b"[1, false]"
 
 
 def test_a_cancel_stops_the_handler(queue):

@@ -29,7 +29,8 @@ def test_a_child_has_all_features_of_a_handler(queue, method):
             warmed_in = os.getpid()
         def handler(packet):
             if packet.text == "cancelled":
-                say("waiting")
+                packet.extend_lease(3600)
+                say(packet.lease_token)
                 say(packet.wait_cancelled())
             elif packet.text == "next":
                 raise Dead("rejected")
@@ -41,7 +42,8 @@ def test_a_child_has_all_features_of_a_handler(queue, method):
     """)
     assert queue.result("a") == b'[{"k": "v"}, true, %d]' % program.pid
     assert queue.output("a") == "live"
-    assert program.line() == "waiting"
+    token = program.line()
+    queue.until(lambda: queue.is_extended("a", token))
     queue.http("DELETE", "/v1/repos/a/packets/2")
     assert program.line() == "True"
     assert queue.outcome("a", 3)["last_error"] == "rejected"

@@ -11,6 +11,7 @@ export type { OpenTelemetry, TracerProvider } from "./tracing/api.js";
 export type { Content, ContentEncoding, PacketOptions, Priority } from "./wire/packet.js";
 export type { Receipt } from "./wire/publish.js";
 export type { BreakerOptions, BreakerState } from "./work/breaker.js";
+export { extendLease } from "./work/extension.js";
 export type { AcrossOptions, Settled, WorkOptions } from "./work/options.js";
 export { Dead, DrainTimedOut, HoldGroup, LeaseLost, Retry, type RetryOptions, TimeLimitExceeded } from "./work/outcomes.js";
 export type { AcrossHandler, BatchHandler, BatchPacket, Handler, NextOptions, Output, Packet, PacketData } from "./work/packet.js";

@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.TimeLimitExceeded = exports.Retry = exports.LeaseLost = exports.HoldGroup = exports.DrainTimedOut = exports.Dead = exports.NoResultError = exports.UnsentError = exports.BatchError = exports.WaystationError = exports.UnavailableError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.ResourceExhaustedError = exports.PermissionDeniedError = exports.OutcomeUnknownError = exports.NotFoundError = exports.InvalidArgumentError = exports.FencedError = exports.ClosedError = exports.Client = void 0;
+exports.TimeLimitExceeded = exports.Retry = exports.LeaseLost = exports.HoldGroup = exports.DrainTimedOut = exports.Dead = exports.extendLease = exports.NoResultError = exports.UnsentError = exports.BatchError = exports.WaystationError = exports.UnavailableError = exports.UnauthenticatedError = exports.StaleLeaseError = exports.ResourceExhaustedError = exports.PermissionDeniedError = exports.OutcomeUnknownError = exports.NotFoundError = exports.InvalidArgumentError = exports.FencedError = exports.ClosedError = exports.Client = void 0;
 var client_js_1 = require("./client.js");
 Object.defineProperty(exports, "Client", { enumerable: true, get: function () { return client_js_1.Client; } });
 var errors_js_1 = require("./errors.js");
@@ -21,6 +21,8 @@ var many_js_1 = require("./publish/many.js");
 Object.defineProperty(exports, "UnsentError", { enumerable: true, get: function () { return many_js_1.UnsentError; } });
 var result_js_1 = require("./results/result.js");
 Object.defineProperty(exports, "NoResultError", { enumerable: true, get: function () { return result_js_1.NoResultError; } });
+var extension_js_1 = require("./work/extension.js");
+Object.defineProperty(exports, "extendLease", { enumerable: true, get: function () { return extension_js_1.extendLease; } });
 var outcomes_js_1 = require("./work/outcomes.js");
 Object.defineProperty(exports, "Dead", { enumerable: true, get: function () { return outcomes_js_1.Dead; } });
 Object.defineProperty(exports, "DrainTimedOut", { enumerable: true, get: function () { return outcomes_js_1.DrainTimedOut; } });

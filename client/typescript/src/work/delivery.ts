@@ -4,10 +4,11 @@ import { crc32c } from "../wire/crc32c.js";
 import { type Content, type ContentEncoding, PACKET_OPTIONS, type Priority, readPacket, type WirePacket, writePacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
+import { queueExtension } from "./extension.js";
 import type { WorkContext } from "./options.js";
 import { Retry } from "./outcomes.js";
 import { OutputWriter } from "./output.js";
-import { type BatchPacket, type CallState, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
+import { type BatchPacket, type CallState, EXTEND_LEASE, type Extendable, type Limited, type NextOptions, type Output, RESTART_LIMIT, TRACE, type Traced } from "./packet.js";
 
 const NEXT_OPTIONS = new Set<string>(PACKET_OPTIONS.filter((name) => name !== "unordered"));
 const MAX_NEXT_PACKETS = 16;
@@ -18,7 +19,7 @@ const NO_BYTES: Uint8Array = new Uint8Array();
 const NO_PAIRS = Object.freeze({});
 
 /** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
-export class Delivery implements BatchPacket, Limited {
+export class Delivery implements BatchPacket, Extendable, Limited {
   readonly repo: string;
   /** The verified, decompressed content. It is empty until `prepare` has run. */
   content = NO_BYTES;
@@ -168,6 +169,11 @@ export class Delivery implements BatchPacket, Limited {
     if (this.#call?.ended) return;
     this.finished = true;
     this.result = result;
+  }
+
+  [EXTEND_LEASE](ms: number): void {
+    const lane = this.#context.ledger.lanes.get(this.repo);
+    if (lane !== undefined) queueExtension(this.#context, lane, this, ms);
   }
 
   [RESTART_LIMIT](delayMs: number): void {

@@ -36,6 +36,8 @@ export class Lane implements LeaseRef {
   renewalsSent: number[] = [];
   /** For how long the node has refused renewals on this stream. A late answer is no refusal: it may be queued behind deliveries. */
   refusedMs: number | undefined;
+  /** Resolves when all calls of `extendLease` are answered. */
+  extending: Promise<void> | undefined;
 
   /** Whether the repository is queued for a free handler, and since when. */
   runnable = false;
@@ -53,6 +55,13 @@ export class Lane implements LeaseRef {
   /** Whether the lease can be returned to the node. All its settlements must be answered first. */
   get canBeReturned(): boolean {
     return this.call === undefined && this.settlements.length === 0 && this.queue.length > 0;
+  }
+
+  /** Records that the node has confirmed the lease until a time. */
+  extend(until: number, now: number): void {
+    this.validUntil = Math.max(this.validUntil, until);
+    // Allow at least half a lease for the next renewal, because a blocked event loop may have delayed this answer.
+    this.patienceMs = Math.max(this.validUntil - now, this.leaseMs / 2);
   }
 
   isStale(delivery: Delivery): boolean {
@@ -185,9 +194,7 @@ export class Ledger {
     this.dropIfUnused(lane);
     if (error === undefined) {
       lane.refusedMs = undefined;
-      lane.validUntil = Math.max(lane.validUntil, sentAt + lane.leaseMs);
-      // Allow at least half a lease for the next renewal, because a blocked event loop may have delayed this answer.
-      lane.patienceMs = Math.max(lane.validUntil - now, lane.leaseMs / 2);
+      lane.extend(sentAt + lane.leaseMs, now);
       return sentAt;
     }
     lane.refusedMs ??= now - sentAt;

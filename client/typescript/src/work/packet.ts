@@ -91,6 +91,13 @@ export interface Limited {
   [RESTART_LIMIT]?(delayMs: number): void;
 }
 
+/** Names a packet's optional method that `extendLease` calls. It is not part of `Packet`, which the tests of users implement. */
+export const EXTEND_LEASE = Symbol.for("waystation.packet.extendLease");
+
+export interface Extendable {
+  [EXTEND_LEASE]?(ms: number): void;
+}
+
 /** The key of a packet's tracing data. If tracing is on, the client sets that data before each handler call. */
 export const TRACE = Symbol.for("waystation.packet.trace");
 

@@ -40,6 +40,7 @@ const afterIO = (globalThis as { setImmediate?: (task: () => void) => unknown })
  * handler has blocked the event loop, timers fire before the socket is read.
  */
 export class Worker implements DispatcherHost {
+  private readonly context: WorkContext;
   private readonly config: WorkConfig;
   private readonly drainStart = new AbortController();
   private readonly ledger = new Ledger((repo, reason) => {
@@ -68,7 +69,8 @@ export class Worker implements DispatcherHost {
   /** The condition that `run` is waiting for. */
   private waiter: { condition: () => boolean; resolve: () => void } | undefined;
 
-  constructor(private readonly context: WorkContext, runner: Runner) {
+  constructor(context: Omit<WorkContext, "ledger">, runner: Runner) {
+    this.context = { ...context, ledger: this.ledger };
     this.config = context.config;
     this.dispatcher = new Dispatcher(this.config, this.ledger, runner, this);
   }
@@ -244,7 +246,8 @@ export class Worker implements DispatcherHost {
     const lane = this.ledger.lanes.get(result.repo);
     const sentAt = lane && this.ledger.onRenewed(lane, result.token, result.error, now);
     if (lane === undefined || sentAt === undefined) return;
-    if (result.expiresAt > 0) this.clock.calibrate(wallClock + sentAt - now, result.expiresAt - lane.leaseMs);
+    const extended = lane.validUntil > sentAt + lane.leaseMs;
+    if (!extended && result.expiresAt > 0) this.clock.calibrate(wallClock + sentAt - now, result.expiresAt - lane.leaseMs);
     this.dispatcher.schedule(lane, now);
   }
 

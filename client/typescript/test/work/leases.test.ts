@@ -8,7 +8,7 @@ import { Compression } from "../../src/compression.js";
 import { Connection } from "../../src/net/connection.js";
 import { nodePlatform } from "../../src/net/node-platform.js";
 import { Settings } from "../../src/net/settings.js";
-import { Client, LeaseLost, TimeLimitExceeded } from "../../src/node.js";
+import { Client, extendLease, LeaseLost, TimeLimitExceeded } from "../../src/node.js";
 import { Workers } from "../../src/work/work.js";
 import { aborted, blockEventLoop, eventually, gate, groups, LIMIT, never } from "./support.js";
 
@@ -149,6 +149,22 @@ describe("a worker's leases", () => {
       for (const socket of sockets) socket.destroy();
     }, g.until(2));
     assert.deepEqual(seen, ["1@1", "2@1"]);
+  });
+
+  it("last through a longer outage if the handler has extended them", LIMIT, async () => {
+    const g = await newGroup();
+    await g.publish("a", "");
+    await g.client.work(g.name, async (packet) => {
+      assert.throws(() => extendLease(packet, 13 * 3_600_000), { field: "ms" });
+      extendLease(packet, 3_600_000);
+      extendLease(packet, 0);
+      await eventually(() => g.isExtended(packet.repo, packet.leaseToken));
+      await g.team.kill();
+      await sleep(1.5 * LEASE_MS);
+      await g.team.start();
+      return `${packet.attempt} ${String(packet.signal.aborted)}`;
+    }, g.until(1, { leaseMs: LEASE_MS }));
+    assert.equal((await g.outcome("a")).text, "1 false");
   });
 
   it("are lost after their length without a node, and their packets run again", LIMIT, async () => {

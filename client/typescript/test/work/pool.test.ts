@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { build } from "esbuild";
 import { processes, threads } from "../../src/pool.js";
-import { groups, LIMIT } from "./support.js";
+import { eventually, groups, LIMIT } from "./support.js";
 
 const MODULE = new URL("programs/handlers.js", import.meta.url);
 const NODE = new URL("../../src/node.js", import.meta.url);
@@ -37,12 +37,14 @@ describe("a pool", { concurrency: 3 }, () => {
         assert.equal(new Set([first!.text, second!.text, third!.text, ""]).size, 4);
       });
 
-      it("passes on live output and a revoked lease", LIMIT, async () => {
+      it("passes on live output, an extension and a revoked lease", LIMIT, async () => {
         const g = await newGroup();
         await g.publish("a", "await abort", "last abort");
         const working = g.client.work(g.name, pool(MODULE), g.until(1));
         const response = await g.team.fetch(`${g.resultPath("a", 1)}/output?group=${g.name}`);
         for await (const text of response.body!.pipeThrough(new TextDecoderStream())) if (text.includes("event: output")) break;
+        const { groups: [lane] } = await g.api<{ groups: { lease_token: string }[] }>("GET", `/v1/repos/${encodeURIComponent(g.repo("a"))}?group=${g.name}`);
+        await eventually(() => g.isExtended(g.repo("a"), Number(lane!.lease_token)));
         await g.api("DELETE", `/v1/repos/${encodeURIComponent(g.repo("a"))}/packets/1`);
         await working;
         assert.equal((await g.outcome("a", 2)).text, "revoked: true");

@@ -59,6 +59,13 @@ export class Group {
     return `/v1/repos/${encodeURIComponent(this.repo(repo))}/results/${sequence}`;
   }
 
+  /** Reports whether a lease lasts for more than half an hour. */
+  async isExtended(repo: string, token: number): Promise<boolean> {
+    const leases = [{ repo_id: repo, lease_token: token }];
+    const { results } = await this.api<{ results: { lease_expires_at: string }[] }>("POST", `/v1/groups/${this.name}/renew`, { leases });
+    return Date.parse(results[0]!.lease_expires_at) > Date.now() + 1_800_000;
+  }
+
   async counts(): Promise<GroupCounts> {
     const { groups } = await this.client.admin.listGroups({ counts: true });
     return groups.find(({ name }) => name === this.name)!.counts!;

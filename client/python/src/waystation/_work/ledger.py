@@ -4,8 +4,8 @@
   order of delivery.
 - A failure ends its grant. The remaining packets are dropped, and are granted again without a counted attempt.
 - After a reconnect, a grant may arrive again. Only unknown packets are added, so nothing runs twice under one lease.
-- A lease is lost only if the node says so, or if the worker was disconnected for the lease's duration. The local clock
-  proves nothing, because the node renews the leases of a stalled process.
+- A lease is lost only if the node says so, or if the worker was disconnected for the lease's duration and any
+  extension has ended. The local clock proves nothing, because the node renews the leases of a stalled process.
 - But a packet starts only under a lease that is known to be valid. If in doubt, the worker first waits for the answer
   to a renewal.
 """

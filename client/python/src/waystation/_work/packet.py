@@ -12,6 +12,7 @@ from .._errors import InvalidArgumentError
 from .._packet import Content, PacketOptions, build_packet, to_bytes
 from .checksum import crc32c
 
+_MAX_LEASE = 12 * 3600
 _MAX_NEXT_PACKETS = 16
 _MAX_NEXT_BYTES = 1 << 20
 _UNORDERED_SUFFIX = re.compile(r"(?<=.)~unordered-[0-9a-f]{32}\Z", re.DOTALL)
@@ -48,6 +49,8 @@ class Origin(Protocol):
     verifies: bool  # whether contents are verified against their checksums
 
     def open_output(self, packet: Packet) -> Output: ...
+
+    def extend_lease(self, packet: Packet, seconds: float) -> None: ...
 
 
 class Source:
@@ -192,6 +195,16 @@ class Packet:
         """The attempt's live output, which `follow` shows as it is written."""
         output: Output = self._output or vars(self).setdefault("_output", self._source.origin.open_output(self))
         return output
+
+    def extend_lease(self, seconds: float) -> None:
+        """Make the lease last for at least `seconds` from now, up to 12 hours, even without renewals.
+
+        The handler then continues through an outage of that length. If the worker dies, the repository waits until the
+        time has passed. This never shortens the lease. It does not wait for the network, and a refusal is logged.
+        """
+        if not isinstance(seconds, int | float) or not 0 <= seconds <= _MAX_LEASE:
+            raise InvalidArgumentError(f"{seconds!r} is not between 0 and {_MAX_LEASE} seconds", field="seconds")
+        self._source.origin.extend_lease(self, seconds)
 
     def set_cost(self, cost: int) -> None:
         """Report the attempt's actual cost to the group's budget. The cost applies even if the handler fails."""

@@ -3,7 +3,8 @@
 A thread of the parent passes each call through a pipe, and waits for the verdicts. Only the parent has a stream.
 
     to the child:   ("call", a WorkResponse), ("cancel", index of a packet), ("exit", None)
-    to the parent:  ("ready", None), ("output", (index, bytes)), ("verdicts", verdicts), ("broken", traceback)
+    to the parent:  ("ready", None), ("output", (index, bytes)), ("extend", (index, seconds)), ("verdicts", verdicts),
+                    ("broken", traceback)
 """
 
 from __future__ import annotations
@@ -131,6 +132,8 @@ class ProcessSlot(ThreadSlot):
                 return verdicts
             if kind == "output":
                 packets[detail[0]].output.write(detail[1])
+            elif kind == "extend":
+                packets[detail[0]].extend_lease(detail[1])
             elif kind == "unread":  # the child died before it read the call
                 return self._retire(None)
             elif kind == "ended" and len(packets) > 1:  # split the batch to find the packet that caused the crash
@@ -189,6 +192,9 @@ class _Parent:
 
     def open_output(self, packet: Packet) -> Output:
         return _PipedOutput(self, packet)
+
+    def extend_lease(self, packet: Packet, seconds: float) -> None:
+        self.send("extend", seconds, packet)
 
     def send(self, kind: str, detail: object, about: Packet | None = None) -> None:
         with self._sending:

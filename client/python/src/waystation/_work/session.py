@@ -227,7 +227,7 @@ class Session:
             if lane.refused_for is not None and not lane.failed:
                 lane.refused_for += self.tick_interval
                 self.renewal_overdue |= lane.refused_for > max(min(_RENEWAL_PATIENCE, lane.lease / 4), 1.0)
-            if self._offline is not None and self._offline > lane.lease:
+            if self._offline is not None and self._offline > lane.lease and now >= lane.valid_until:
                 ledger.suspend(lane)
             elif now >= lane.renew_at:
                 self._renewals[lane] = None

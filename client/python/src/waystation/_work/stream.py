@@ -14,6 +14,7 @@ from .._backoff import RECONNECT_LIMIT, backoff
 from .._errors import NotFoundError, OutcomeUnknownError, UnavailableError, WaystationError, error_from_proto
 from .._transport import Stream, Transport, path_of
 from .._wire_compression import ACCEPT_GZIP_FRAMES, expand_frame
+from .extension import Extensions
 from .outcomes import Settled
 from .output import NodeOutput
 from .packet import Output, Packet
@@ -73,6 +74,7 @@ class WorkStream:
         self.settle_timeout = _SETTLE_TIMEOUT
         self._client = client
         self._session = session
+        self._extensions = Extensions(session)
         self._on_settled = on_settled
         self._wakeup = asyncio.Event()
         self._last_error: WaystationError | None = None
@@ -88,6 +90,9 @@ class WorkStream:
 
     def open_output(self, packet: Packet) -> Output:
         return NodeOutput(self._client, self._session.group, packet)
+
+    def extend_lease(self, packet: Packet, seconds: float) -> None:
+        _runtime.submit(self._extensions.extend(self._client._transport, packet, seconds))
 
     async def _run(self) -> None:
         """Run the timers. They need a separate task, because a silent node can block the other tasks for seconds."""

@@ -1,9 +1,9 @@
 import { type Content, type Priority } from "../wire/packet.js";
 import { Reader } from "../wire/reader.js";
 import type { WorkContext } from "./options.js";
-import { type BatchPacket, type CallState, type Limited, type NextOptions, type Output, RESTART_LIMIT } from "./packet.js";
+import { type BatchPacket, type CallState, EXTEND_LEASE, type Extendable, type Limited, type NextOptions, type Output, RESTART_LIMIT } from "./packet.js";
 /** A decoded `Delivery` message, plus the values that the handler sets for the settlement. Handlers see it as a `Packet`. */
-export declare class Delivery implements BatchPacket, Limited {
+export declare class Delivery implements BatchPacket, Extendable, Limited {
     #private;
     readonly repo: string;
     /** The verified, decompressed content. It is empty until `prepare` has run. */
@@ -45,6 +45,7 @@ export declare class Delivery implements BatchPacket, Limited {
     setCost(cost: number): void;
     next(content: Content, options?: NextOptions): void;
     done(result?: unknown): void;
+    [EXTEND_LEASE](ms: number): void;
     [RESTART_LIMIT](delayMs: number): void;
     /** Attaches the packet to a handler call. If an earlier call left the packet unsettled, the result from that call is discarded. */
     join(call: CallState): void;

@@ -7,6 +7,7 @@ const crc32c_js_1 = require("../wire/crc32c.js");
 const packet_js_1 = require("../wire/packet.js");
 const reader_js_1 = require("../wire/reader.js");
 const writer_js_1 = require("../wire/writer.js");
+const extension_js_1 = require("./extension.js");
 const outcomes_js_1 = require("./outcomes.js");
 const output_js_1 = require("./output.js");
 const packet_js_2 = require("./packet.js");
@@ -190,6 +191,11 @@ class Delivery {
             return;
         this.finished = true;
         this.result = result;
+    }
+    [packet_js_2.EXTEND_LEASE](ms) {
+        const lane = this.#context.ledger.lanes.get(this.repo);
+        if (lane !== undefined)
+            (0, extension_js_1.queueExtension)(this.#context, lane, this, ms);
     }
     [packet_js_2.RESTART_LIMIT](delayMs) {
         this.#call.limitFrom = performance.now() + delayMs;

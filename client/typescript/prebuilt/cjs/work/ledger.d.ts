@@ -34,6 +34,8 @@ export declare class Lane implements LeaseRef {
     renewalsSent: number[];
     /** For how long the node has refused renewals on this stream. A late answer is no refusal: it may be queued behind deliveries. */
     refusedMs: number | undefined;
+    /** Resolves when all calls of `extendLease` are answered. */
+    extending: Promise<void> | undefined;
     /** Whether the repository is queued for a free handler, and since when. */
     runnable: boolean;
     waitingSince: number;
@@ -44,6 +46,8 @@ export declare class Lane implements LeaseRef {
     canStart(now: number): boolean;
     /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned(): boolean;
+    /** Records that the node has confirmed the lease until a time. */
+    extend(until: number, now: number): void;
     isStale(delivery: Delivery): boolean;
     /** Reports whether this packet of the newest lease is queued, running or being settled. */
     contains(sequence: number): boolean;

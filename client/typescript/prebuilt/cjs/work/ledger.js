@@ -34,6 +34,8 @@ class Lane {
     renewalsSent = [];
     /** For how long the node has refused renewals on this stream. A late answer is no refusal: it may be queued behind deliveries. */
     refusedMs;
+    /** Resolves when all calls of `extendLease` are answered. */
+    extending;
     /** Whether the repository is queued for a free handler, and since when. */
     runnable = false;
     waitingSince = 0;
@@ -49,6 +51,12 @@ class Lane {
     /** Whether the lease can be returned to the node. All its settlements must be answered first. */
     get canBeReturned() {
         return this.call === undefined && this.settlements.length === 0 && this.queue.length > 0;
+    }
+    /** Records that the node has confirmed the lease until a time. */
+    extend(until, now) {
+        this.validUntil = Math.max(this.validUntil, until);
+        // Allow at least half a lease for the next renewal, because a blocked event loop may have delayed this answer.
+        this.patienceMs = Math.max(this.validUntil - now, this.leaseMs / 2);
     }
     isStale(delivery) {
         return this.lost || delivery.leaseToken !== this.token;
@@ -193,9 +201,7 @@ class Ledger {
         this.dropIfUnused(lane);
         if (error === undefined) {
             lane.refusedMs = undefined;
-            lane.validUntil = Math.max(lane.validUntil, sentAt + lane.leaseMs);
-            // Allow at least half a lease for the next renewal, because a blocked event loop may have delayed this answer.
-            lane.patienceMs = Math.max(lane.validUntil - now, lane.leaseMs / 2);
+            lane.extend(sentAt + lane.leaseMs, now);
             return sentAt;
         }
         lane.refusedMs ??= now - sentAt;

@@ -2,6 +2,7 @@ import type { Compression } from "../compression.js";
 import { WaystationError } from "../errors.js";
 import type { Connection } from "../net/connection.js";
 import type { BreakerOptions } from "./breaker.js";
+import type { Ledger } from "./ledger.js";
 /** The options of `work`, `workBatch` and `workAcross`. Durations are in milliseconds. */
 export interface WorkOptions {
     /** How many handler calls run at once. Concurrent calls always handle different repositories. The default is 1. */
@@ -90,5 +91,6 @@ export interface WorkContext {
     connection: Connection;
     compression: Compression;
     config: WorkConfig;
+    ledger: Ledger;
 }
 export declare function configure(group: string, options: WorkOptions, batches: boolean, processName?: string): WorkConfig;

@@ -79,6 +79,11 @@ export declare const RESTART_LIMIT: unique symbol;
 export interface Limited {
     [RESTART_LIMIT]?(delayMs: number): void;
 }
+/** Names a packet's optional method that `extendLease` calls. It is not part of `Packet`, which the tests of users implement. */
+export declare const EXTEND_LEASE: unique symbol;
+export interface Extendable {
+    [EXTEND_LEASE]?(ms: number): void;
+}
 /** The key of a packet's tracing data. If tracing is on, the client sets that data before each handler call. */
 export declare const TRACE: unique symbol;
 export interface Traced {

@@ -65,7 +65,7 @@ class Worker {
     /** The condition that `run` is waiting for. */
     waiter;
     constructor(context, runner) {
-        this.context = context;
+        this.context = { ...context, ledger: this.ledger };
         this.config = context.config;
         this.dispatcher = new dispatcher_js_1.Dispatcher(this.config, this.ledger, runner, this);
     }
@@ -248,7 +248,8 @@ class Worker {
         const sentAt = lane && this.ledger.onRenewed(lane, result.token, result.error, now);
         if (lane === undefined || sentAt === undefined)
             return;
-        if (result.expiresAt > 0)
+        const extended = lane.validUntil > sentAt + lane.leaseMs;
+        if (!extended && result.expiresAt > 0)
             this.clock.calibrate(wallClock + sentAt - now, result.expiresAt - lane.leaseMs);
         this.dispatcher.schedule(lane, now);
     }

@@ -4,9 +4,10 @@ import { crc32c } from "../wire/crc32c.js";
 import { PACKET_OPTIONS, readPacket, writePacket } from "../wire/packet.js";
 import { decodeText, malformed, Reader } from "../wire/reader.js";
 import { Writer } from "../wire/writer.js";
+import { queueExtension } from "./extension.js";
 import { Retry } from "./outcomes.js";
 import { OutputWriter } from "./output.js";
-import { RESTART_LIMIT, TRACE } from "./packet.js";
+import { EXTEND_LEASE, RESTART_LIMIT, TRACE } from "./packet.js";
 const NEXT_OPTIONS = new Set(PACKET_OPTIONS.filter((name) => name !== "unordered"));
 const MAX_NEXT_PACKETS = 16;
 const MAX_NEXT_BYTES = 1 << 20;
@@ -187,6 +188,11 @@ export class Delivery {
             return;
         this.finished = true;
         this.result = result;
+    }
+    [EXTEND_LEASE](ms) {
+        const lane = this.#context.ledger.lanes.get(this.repo);
+        if (lane !== undefined)
+            queueExtension(this.#context, lane, this, ms);
     }
     [RESTART_LIMIT](delayMs) {
         this.#call.limitFrom = performance.now() + delayMs;

@@ -4,7 +4,7 @@ import { parentPort, Worker } from "node:worker_threads";
 import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
 import { isolate } from "../context.js";
-import type { BatchPacket, PacketData } from "../packet.js";
+import { type BatchPacket, EXTEND_LEASE, type Extendable, type PacketData } from "../packet.js";
 import { encodeResult } from "../settlement.js";
 import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
@@ -35,7 +35,7 @@ async function load(url: string, name: string): Promise<ModuleHandler> {
   return (input, span) => (api && span ? api.context.with(contextOf(api, parseTraceparent(span)), () => handler(input)) : handler(input));
 }
 
-function remotePacket(data: PacketData, index: number, controller: AbortController): BatchPacket {
+function remotePacket(data: PacketData, index: number, controller: AbortController): BatchPacket & Extendable {
   const send = (message: Report): void => {
     if (controllers[index] === controller) report(message); // messages from a call that has ended are dropped
   };
@@ -54,6 +54,9 @@ function remotePacket(data: PacketData, index: number, controller: AbortControll
     },
     setCost(cost) {
       send({ type: "cost", index, cost });
+    },
+    [EXTEND_LEASE](ms) {
+      send({ type: "extend", index, ms });
     },
     next(content, options) {
       send({ type: "next", index, content, options });

@@ -3,6 +3,7 @@ import type { EventEmitter } from "node:events";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { invalid } from "../../errors.js";
+import { extendLease } from "../extension.js";
 import { type BatchPacket, type PacketData, TRACE, type Traced } from "../packet.js";
 import { descendants, killAll } from "./descendants.js";
 import { ownUrl } from "./native.js";
@@ -124,10 +125,12 @@ export class Member {
     }
     try {
       const packet = pending.packets[report.index];
-      if (report.type === "cost") packet?.setCost(report.cost);
-      else if (report.type === "output") packet?.output.write(report.data);
-      else if (report.type === "next") packet?.next(report.content, report.options);
-      else if (pending.fault === undefined) packet?.done(report.result);
+      if (packet === undefined) return;
+      if (report.type === "cost") packet.setCost(report.cost);
+      else if (report.type === "extend") extendLease(packet, report.ms);
+      else if (report.type === "output") packet.output.write(report.data);
+      else if (report.type === "next") packet.next(report.content, report.options);
+      else if (pending.fault === undefined) packet.done(report.result);
     } catch (error) {
       pending.fault ??= error;
     }

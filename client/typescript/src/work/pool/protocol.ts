@@ -11,6 +11,7 @@ export type Report =
   | { type: "returned"; value: SentValue | SentValue[] }
   | { type: "threw"; error: SentError }
   | { type: "cost"; index: number; cost: number }
+  | { type: "extend"; index: number; ms: number }
   | { type: "output"; index: number; data: Uint8Array | string }
   | { type: "next"; index: number; content: Uint8Array | string; options: NextOptions | undefined }
   | { type: "done"; index: number; result: Uint8Array | undefined };

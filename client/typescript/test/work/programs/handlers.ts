@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { threadId } from "node:worker_threads";
-import { type BatchPacket, Dead, type LeaseLost, type Packet, Retry } from "../../../src/node.js";
+import { type BatchPacket, Dead, extendLease, type LeaseLost, type Packet, Retry } from "../../../src/node.js";
 
 if (import.meta.url.endsWith("?slow")) await sleep(1200);
 
@@ -44,6 +44,7 @@ export default async function handle(packet: Packet): Promise<unknown> {
       return { attempt: packet.attempt, metadata: packet.metadata };
     case "await abort":
       packet.next("never published");
+      extendLease(packet, 3_600_000);
       packet.output.write("started");
       await once(packet.signal, "abort");
       lastAbort = `revoked: ${String((packet.signal.reason as LeaseLost).revoked)}`;

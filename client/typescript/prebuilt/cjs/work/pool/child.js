@@ -5,6 +5,7 @@ const node_worker_threads_1 = require("node:worker_threads");
 const api_js_1 = require("../../tracing/api.js");
 const traceparent_js_1 = require("../../tracing/traceparent.js");
 const context_js_1 = require("../context.js");
+const packet_js_1 = require("../packet.js");
 const settlement_js_1 = require("../settlement.js");
 const descendants_js_1 = require("./descendants.js");
 const native_js_1 = require("./native.js");
@@ -49,6 +50,9 @@ function remotePacket(data, index, controller) {
         },
         setCost(cost) {
             send({ type: "cost", index, cost });
+        },
+        [packet_js_1.EXTEND_LEASE](ms) {
+            send({ type: "extend", index, ms });
         },
         next(content, options) {
             send({ type: "next", index, content, options });

@@ -8,6 +8,7 @@ const node_child_process_1 = require("node:child_process");
 const node_url_1 = require("node:url");
 const node_worker_threads_1 = require("node:worker_threads");
 const errors_js_1 = require("../../errors.js");
+const extension_js_1 = require("../extension.js");
 const packet_js_1 = require("../packet.js");
 const descendants_js_1 = require("./descendants.js");
 const native_js_1 = require("./native.js");
@@ -117,14 +118,18 @@ class Member {
         }
         try {
             const packet = pending.packets[report.index];
+            if (packet === undefined)
+                return;
             if (report.type === "cost")
-                packet?.setCost(report.cost);
+                packet.setCost(report.cost);
+            else if (report.type === "extend")
+                (0, extension_js_1.extendLease)(packet, report.ms);
             else if (report.type === "output")
-                packet?.output.write(report.data);
+                packet.output.write(report.data);
             else if (report.type === "next")
-                packet?.next(report.content, report.options);
+                packet.next(report.content, report.options);
             else if (pending.fault === undefined)
-                packet?.done(report.result);
+                packet.done(report.result);
         }
         catch (error) {
             pending.fault ??= error;

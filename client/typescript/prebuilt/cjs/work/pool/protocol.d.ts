@@ -22,6 +22,10 @@ export type Report = {
     index: number;
     cost: number;
 } | {
+    type: "extend";
+    index: number;
+    ms: number;
+} | {
     type: "output";
     index: number;
     data: Uint8Array | string;

@@ -3,6 +3,7 @@ import { parentPort, Worker } from "node:worker_threads";
 import { isOpenTelemetry } from "../../tracing/api.js";
 import { contextOf, parseTraceparent } from "../../tracing/traceparent.js";
 import { isolate } from "../context.js";
+import { EXTEND_LEASE } from "../packet.js";
 import { encodeResult } from "../settlement.js";
 import { descendants, killAll } from "./descendants.js";
 import { importModule, ownUrl } from "./native.js";
@@ -47,6 +48,9 @@ function remotePacket(data, index, controller) {
         },
         setCost(cost) {
             send({ type: "cost", index, cost });
+        },
+        [EXTEND_LEASE](ms) {
+            send({ type: "extend", index, ms });
         },
         next(content, options) {
             send({ type: "next", index, content, options });

@@ -2,6 +2,7 @@ import { fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { invalid } from "../../errors.js";
+import { extendLease } from "../extension.js";
 import { TRACE } from "../packet.js";
 import { descendants, killAll } from "./descendants.js";
 import { ownUrl } from "./native.js";
@@ -111,14 +112,18 @@ export class Member {
         }
         try {
             const packet = pending.packets[report.index];
+            if (packet === undefined)
+                return;
             if (report.type === "cost")
-                packet?.setCost(report.cost);
+                packet.setCost(report.cost);
+            else if (report.type === "extend")
+                extendLease(packet, report.ms);
             else if (report.type === "output")
-                packet?.output.write(report.data);
+                packet.output.write(report.data);
             else if (report.type === "next")
-                packet?.next(report.content, report.options);
+                packet.next(report.content, report.options);
             else if (pending.fault === undefined)
-                packet?.done(report.result);
+                packet.done(report.result);
         }
         catch (error) {
             pending.fault ??= error;

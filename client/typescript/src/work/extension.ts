@@ -1,0 +1,43 @@
+import { checkInteger } from "../check.js";
+import { StaleLeaseError, WaystationError } from "../errors.js";
+import type { Delivery } from "./delivery.js";
+import type { Lane } from "./ledger.js";
+import type { WorkContext } from "./options.js";
+import { EXTEND_LEASE, type Extendable, type Packet } from "./packet.js";
+
+const MAX_LEASE_MS = 12 * 60 * 60 * 1000;
+
+/**
+ * Makes a packet's lease last for at least `ms` from now, up to 12 hours, even without renewals. The handler then continues through
+ * an outage of that length. If the worker dies, the repository waits until the time has passed. This never shortens the lease.
+ * The request is sent in the background, and a refusal is reported to `onWarning`.
+ */
+export function extendLease(packet: Packet, ms: number): void {
+  checkInteger("ms", ms, 0, MAX_LEASE_MS);
+  (packet as Extendable)[EXTEND_LEASE]?.(ms);
+}
+
+/** Sends an extension after the lane's earlier ones, because the node applies the last length even if it is shorter. */
+export function queueExtension(context: WorkContext, lane: Lane, packet: Delivery, ms: number): void {
+  const length = Math.max(ms, lane.leaseMs); // a shorter time could undo an ordinary renewal that is in flight
+  const until = performance.now() + length;
+  lane.extending = Promise.resolve(lane.extending)
+    .then(() => extend(context, lane, packet, length, until))
+    .catch((error: unknown) => {
+      if (!(error instanceof StaleLeaseError)) context.config.onWarning(`the lease of ${packet.key} was not extended`, error);
+    });
+}
+
+async function extend({ connection, config }: WorkContext, lane: Lane, packet: Delivery, length: number, until: number): Promise<void> {
+  const path = `/v1/groups/${encodeURIComponent(config.group)}/renew`;
+  const body = { leases: [{ repo_id: packet.repo, lease_token: packet.leaseToken, lease_ms: length }] };
+  while (lane.call?.packets.includes(packet) && !lane.isStale(packet) && lane.validUntil < until) {
+    try {
+      await connection.json({ method: "POST", path, body }, { repeatable: true });
+    } catch (error) {
+      if (error instanceof WaystationError && error.retriable) continue;
+      throw error;
+    }
+    if (!lane.isStale(packet)) lane.extend(until, performance.now());
+  }
+}
