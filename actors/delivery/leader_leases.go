@@ -112,7 +112,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	if err != nil {
 		return nil
 	}
-	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && l.canResume(res.Packets) {
+	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && res.ReturnedFrom == 0 && l.canResume(res.Packets) {
 		l.storedEndMs = res.EndMs
 		l.runUntil(pl.service.mono() + l.inheritedTime())
 		l.resume(res.Packets[0].Seq, holds)
@@ -127,10 +127,11 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 	l.runUntil(pl.service.mono() + l.inheritedTime())
 	l.redelivered = true
 	l.batch.MarkInherited()
+	returned := l.batch.MarkReturned(res.ReturnedFrom)
 	l.promisedMs = l.wallEndMs()
 	s.mu.Lock()
 	s.linkLease(l)
-	s.credit.Hold(len(res.Packets))
+	s.credit.Hold(len(res.Packets) - returned)
 	holds.add(l, nil)
 	s.mu.Unlock()
 	return l

@@ -142,6 +142,26 @@ func TestFailureOfALaterPacket(t *testing.T) {
 	})
 }
 
+// Without the returned packets in the state, the next leader would wait for them, and the expiry would use up their attempt.
+func TestNextLeaderKnowsWhatWasReturnedAhead(t *testing.T) {
+	for _, outcome := range []Outcome{OutcomeRelease, OutcomeRetry} {
+		withAnyOrder(t, false, func(t *testing.T, w *testWorker, b []Delivery) {
+			returned := done(&b[2])
+			returned.Outcome = outcome
+			w.d.settleAtOnce(done(&b[1]), "OK")
+			w.d.settleAtOnce(returned, "OK")
+			w.d.reelect("r")
+			w.want(1, "[1]")
+			w.d.settleAtOnce(done(&b[3]), stale)
+			w.d.settleAtOnce(done(&b[0]), "OK")
+			actorstest.Pass(time.Second)
+			again := w.Take(100, nil)
+			testkit.Equal(t, "delivered", seqs(again), "[3 4]")
+			testkit.Equal(t, "attempt", again[0].Attempt, 1)
+		})
+	}
+}
+
 // The client libraries settle in order without waiting for answers. If their next packets are refused, they fail the packet.
 func TestStreamDoesNotOvertakeARefusedSettlement(t *testing.T) {
 	withAnyOrder(t, false, func(t *testing.T, w *testWorker, b []Delivery) {

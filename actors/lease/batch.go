@@ -45,6 +45,8 @@ type Batch[T any] struct {
 	stepEnd            int // items before this index are done once the step in flight is applied
 	stepReportsFailure bool
 	stepAhead          []repository.Seq // the packets that the step in flight settles ahead
+	stepReturnsFrom    repository.Seq   // the value of returnedFrom that the step in flight stores, or 0
+	returnedFrom       repository.Seq   // the state says that the worker has given up the packets from here on; 0: none
 	stepHasFailed      bool
 	aheadEnd           int // no item from this index on may go ahead
 	hasDurableAhead    bool

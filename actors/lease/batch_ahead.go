@@ -9,8 +9,8 @@ import (
 // From repository.LevelQueues on, the caller may let a settlement "go ahead" of the lease's unsettled earlier packets:
 //
 //   - Done becomes part of the next step, and a failure of an earlier packet does not undo it.
-//   - Retry and Release are answered at once, but still take effect only after the earlier packets. Until then they
-//     are not durable. That is safe, because the packet returns to its lane in any case.
+//   - Retry and Release take effect only after the earlier packets. They are answered once a step has stored that the
+//     worker has given up the packet. A new leader knows only that, so it turns a Retry into a Release.
 //   - Dead, and a settlement with a cost or a hold, keep waiting, because their answer promises more than that.
 
 // AllowAhead lets a settlement go ahead that SettleWith has held back. It does nothing if there is no such settlement.
@@ -30,10 +30,25 @@ func (it *LeasedPacket) isDoneAhead() bool { return it.done && it.mayGoAhead }
 // Settlements that a worker has sent in order may then arrive out of order.
 func (b *Batch[T]) MayBeResent() bool { return b.inherited || b.stepHasFailed }
 
-// answersFailureEarly reports whether the lease's failure is answered now, before it takes effect.
-func (b *Batch[T]) answersFailureEarly() bool {
-	it := &b.items[b.failIndex]
-	return it.mayGoAhead && b.failOutcome != Dead && it.extras == nil && b.UnsettledBefore(it.Seq) != 0
+// failureAhead returns the failed packet if its settlement is answered before it takes effect. Otherwise it returns 0.
+func (b *Batch[T]) failureAhead() repository.Seq {
+	if b.failIndex < 0 {
+		return 0
+	}
+	if it := &b.items[b.failIndex]; it.mayGoAhead && b.failOutcome != Dead && it.extras == nil && b.UnsettledBefore(it.Seq) != 0 {
+		return it.Seq
+	}
+	return 0
+}
+
+// MarkReturned records the state's GrantResult.ReturnedFrom. It returns the number of packets whose credit is released.
+func (b *Batch[T]) MarkReturned(from repository.Seq) (freed int) {
+	if from == 0 {
+		return 0
+	}
+	at, _ := b.find(from)
+	b.returnedFrom = from
+	return b.stopAt(at)
 }
 
 // addAhead adds the packets that are done ahead to a step, whose prefix ends at the given index and has the given size.

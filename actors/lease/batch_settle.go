@@ -213,7 +213,7 @@ func (b *Batch[T]) TakeStranded(dst []SettleReply[T]) []SettleReply[T] {
 	kept := b.tickets[:0]
 	for _, w := range b.tickets {
 		switch {
-		case w.at == b.failIndex && b.answersFailureEarly():
+		case w.at == b.failIndex && b.failureAhead() != 0 && b.failureAhead() == b.returnedFrom:
 			dst = append(dst, b.ticketAnswer(w, false))
 		case w.at < b.stopIndex || w.at == b.failIndex || b.items[w.at].isDoneAhead():
 			kept = append(kept, w)

@@ -1,6 +1,10 @@
 package lease
 
-import "github.com/waystation/waystation/actors/repository"
+import (
+	"cmp"
+
+	"github.com/waystation/waystation/actors/repository"
+)
 
 // maxStepBytes limits the total size of the results and next packets in one step. Without the limit, one settle command
 // could produce a raft entry of 32 MiB. A single result may exceed the limit.
@@ -29,10 +33,13 @@ func (b *Batch[T]) NextStep() (s Step, ok bool) {
 		b.addDone(&s, &b.items[i])
 	}
 	ends := b.addAhead(&s, to, size) && to == b.stopIndex && b.stopIndex < len(b.items)
-	if to == b.durableEnd && !ends && len(s.Ahead) == 0 {
+	if seq := b.failureAhead(); seq != b.returnedFrom {
+		s.Failed = seq
+	}
+	if to == b.durableEnd && !ends && len(s.Ahead) == 0 && s.Failed == 0 {
 		return Step{}, false
 	}
-	s.Results, b.stepAhead = b.results, s.Ahead
+	s.Results, b.stepAhead, b.stepReturnsFrom = b.results, s.Ahead, s.Failed
 	b.stepID++
 	s.ID = b.stepID
 	b.stepEnd, b.stepInFlight, b.stepReportsFailure = to, true, ends && b.failIndex >= 0
@@ -137,6 +144,7 @@ func (b *Batch[T]) StepApplied(ended bool, dst []SettleReply[T]) (answers []Sett
 		settledTo = last
 	}
 	b.durableEnd, b.stepInFlight, b.ended = b.stepEnd, false, ended
+	b.returnedFrom = cmp.Or(b.stepReturnsFrom, b.returnedFrom)
 	settled = b.aheadApplied(b.items[from:settledTo])
 	kept := b.tickets[:0]
 	for _, w := range b.tickets {
@@ -166,6 +174,7 @@ func (b *Batch[T]) StepFailed(dst []SettleReply[T]) []SettleReply[T] {
 	// Delivered packets may be settled again. Undelivered packets after stopIndex stay excluded,
 	// because their credit was released.
 	b.failIndex, b.failDetail, b.stopIndex = -1, FailureDetail{}, max(b.stopIndex, b.delivered)
+	b.MarkReturned(b.returnedFrom)
 	for _, w := range b.tickets {
 		dst = append(dst, b.ticketAnswer(w, false))
 	}

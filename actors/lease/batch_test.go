@@ -397,11 +397,17 @@ func TestBatchPromises(t *testing.T) {
 						t.Fatalf("a step through %d settles %d, of which the worker said %d", s.Through, seq, said[seq])
 					}
 				}
-				if s.Failed != 0 && (said[s.Failed] < Retry || s.Failed != max(cursor, s.Through)+10) {
-					t.Fatalf("a step through %d fails %d, of which the worker said %d", s.Through, s.Failed, said[s.Failed])
+				failed := s.Failed
+				if s.Kind == repository.SettleDone {
+					if failed = 0; s.Failed != 0 && said[s.Failed] != Retry {
+						t.Fatalf("a step returns %d, of which the worker said %d", s.Failed, said[s.Failed])
+					}
+				}
+				if failed != 0 && (said[failed] < Retry || failed != max(cursor, s.Through)+10) {
+					t.Fatalf("a step through %d fails %d, of which the worker said %d", s.Through, failed, said[failed])
 				}
 				for _, seq := range s.Ahead {
-					if said[seq] != Done || ahead[seq] || seq <= max(cursor, s.Through, s.Failed) {
+					if said[seq] != Done || ahead[seq] || seq <= max(cursor, s.Through, failed) {
 						t.Fatalf("a step through %d settles %d ahead, of which the worker said %d", s.Through, seq, said[seq])
 					}
 				}

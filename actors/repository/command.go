@@ -109,7 +109,7 @@ type Settle struct {
 	Token   Token
 	Through Seq // 0: nothing is done
 	Kind    SettleKind
-	Failed  Seq // with SettleExpire: the last packet that the worker has received, or 0; see retriesForEver
+	Failed  Seq // with SettleExpire: the last received packet, or 0 (retriesForEver); with SettleDone: see returnAhead
 	Error   []byte
 	Results []SettleResult // of the packets that are done
 	// RetryAfterMs is the minimum delay of a SettleRetry, capped at one day. The group's back-off
@@ -126,7 +126,7 @@ type Settle struct {
 	// Unstarted counts the lease's packets on which no work has begun. If the command ends the lease, they stop counting against the group's
 	// rate and budget. It requires LevelCostly, and has no effect below LevelCombined.
 	Unstarted uint32
-	// Ahead lists further packets that are done, in ascending order. They follow Through and Failed, and unsettled
+	// Ahead lists further packets that are done, in ascending order. They follow Through and a failure, and unsettled
 	// packets may lie between them. It requires LevelQueues: see GrantResult.AnyOrder.
 	Ahead []Seq
 	// If Late is true and the group has LateDone, the packet in Ahead is done even though the lease has ended. The

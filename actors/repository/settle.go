@@ -98,6 +98,11 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 			return SettleOutcome{}, err
 		}
 	}
+	if s.Kind == SettleDone && (s.Failed != 0 || l.ReturnedFrom != 0) && m.state.LevelQueues() {
+		if err := m.returnAhead(g, r, l, s); err != nil {
+			return SettleOutcome{}, err
+		}
+	}
 	out := SettleOutcome{Code: OK}
 	if s.Kind != SettleDone || l.Cursors[priority] >= l.LeaseLast {
 		out.Ended = true
@@ -136,7 +141,7 @@ func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s 
 	if through > l.LeaseLast || s.Failed > l.LeaseLast {
 		return true, nil
 	}
-	if n := len(s.Ahead); n > 0 && (s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.LevelQueues()) {
+	if n := len(s.Ahead); n > 0 && (s.Kind != SettleDone && s.Ahead[0] <= s.Failed || s.Ahead[n-1] > l.LeaseLast || !m.state.LevelQueues()) {
 		return true, nil
 	}
 	if !s.Kind.IsFailure() {
@@ -150,7 +155,7 @@ func (m *Machine) badSettlement(g *state.Group, r *state.Repo, l *state.Lane, s 
 // of the first unsettled one.
 func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Settle) (dead bool, err error) {
 	priority, token, worker := l.LeasePriority, l.Token, l.Leaseholder()
-	l.Worker, l.LeasedMs, l.LeaseEndMs = nil, 0, 0
+	l.Worker, l.LeasedMs, l.LeaseEndMs, l.ReturnedFrom = nil, 0, 0, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: min(l.Cursors[priority], l.LeaseLast)})
 	if m.state.LevelQueues() {
 		rememberLease(g, l)

@@ -44,6 +44,21 @@ func (m *Machine) settleAhead(g *state.Group, r *state.Repo, l *state.Lane, s *S
 	return m.advanceCursor(g, r, l, priority, l.LeaseLast)
 }
 
+// returnAhead records that the worker has given up the packets from s.Failed on, while it still has earlier ones. A new
+// leader would otherwise wait for them, and the lease's expiry would count an attempt. If only such packets are left,
+// the settlement becomes a release.
+func (m *Machine) returnAhead(g *state.Group, r *state.Repo, l *state.Lane, s *Settle) error {
+	if s.Failed != 0 && (l.ReturnedFrom == 0 || s.Failed < l.ReturnedFrom) {
+		l.ReturnedFrom, l.Dirty = s.Failed, true
+		m.touchLane(g, r, l)
+	}
+	head, err := m.state.NextWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority])
+	if head.Info.Seq >= l.ReturnedFrom {
+		s.Kind = SettleRelease
+	}
+	return err
+}
+
 // takeDone stores the results of waiting packets, and takes the packets from their lane. The list must be sorted, and not empty.
 func (m *Machine) takeDone(g *state.Group, r *state.Repo, l *state.Lane, priority Priority, list []record.Packet, results []SettleResult) error {
 	l.HandedOut[priority], l.Dirty = max(l.HandedOut[priority], list[len(list)-1].Info.Seq), true

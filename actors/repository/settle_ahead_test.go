@@ -29,10 +29,11 @@ func (c *testCluster) expiredLease(repo string, n uint32) Token {
 func TestAnyOrderFormats(t *testing.T) {
 	l := record.Lane{LaneExtras: record.LaneExtras{
 		DoneAhead: (*record.DoneAhead)(nil).With(5, []Seq{3}).With(9, []Seq{300}).With(9, []Seq{7}), HandedOut: [Priorities]Seq{PriorityNormal: 300},
+		ReturnedFrom: 8,
 	}}
 	var read record.Lane
 	testkit.Equal(t, "decoded lane", answer(read.Decode(l.Append(nil)), read), answer(nil, l))
-	testkit.Equal(t, "lane", hex.EncodeToString(l.Append(nil)), "010000000000"+"80"+"0000000000000000"+"45090207a502"+"45050103"+"4600ac0200"+"00")
+	testkit.Equal(t, "lane", hex.EncodeToString(l.Append(nil)), "010000000000"+"80"+"0000000000000000"+"45090207a502"+"45050103"+"4600ac0200"+"4708"+"00")
 	command := entry(1, settleOf(Settle{Group: 3, Repo: []byte("r"), Token: 9, Ahead: []Seq{7}, Late: true}))[envelope.Size:]
 	testkit.Equal(t, "command", hex.EncodeToString(command), "47010d000000"+"0107"+"0400"+"030172090000000000")
 }
@@ -43,6 +44,16 @@ func TestAheadNeedsItsLevel(t *testing.T) {
 	x := c.mustGrant(1, "r", 2)
 	out := c.do(settleOf(Settle{Group: 1, Repo: []byte("r"), Token: x.Token, Ahead: []Seq{2}})).Settles[0]
 	testkit.Equal(t, "any order, outcome", answer(x.AnyOrder, out), answer(false, SettleOutcome{Code: BadSettlement}))
+}
+
+func TestLeaseEndsWhenOnlyReturnedPacketsAreLeft(t *testing.T) {
+	c := newClusterAt(t, LevelQueues, nil)
+	c.publishRun("r", 4)
+	s := Settle{Group: 1, Repo: []byte("r"), Token: c.mustGrant(1, "r", 4).Token, Ahead: []Seq{2}, Failed: 3}
+	testkit.Equal(t, "return", c.do(settleOf(s)).Settles[0], SettleOutcome{Code: OK})
+	s.Through, s.Ahead, s.Failed = 1, nil, 0
+	testkit.Equal(t, "last settlement", c.do(settleOf(s)).Settles[0], SettleOutcome{Code: OK, Ended: true})
+	testkit.Equal(t, "delivered", c.deliver(1), []string{"3", "4"})
 }
 
 func TestMadeUpLateSettlementsAreRefused(t *testing.T) {

@@ -53,7 +53,7 @@ func (x *DoneAhead) Trimmed(ended *EndedLeases) *DoneAhead {
 }
 
 // These numbers tag optional fields of a lane's extras. They are stored on disk, so they must not change.
-const doneAheadSection, handedOutSection = 0x45, 0x46
+const doneAheadSection, handedOutSection, returnedSection = 0x45, 0x46, 0x47
 
 func (x *LaneExtras) appendAnyOrder(b []byte) []byte {
 	for list := x.DoneAhead; list != nil; list = list.Earlier {
@@ -61,6 +61,9 @@ func (x *LaneExtras) appendAnyOrder(b []byte) []byte {
 	}
 	if x.HandedOut != [Priorities]Seq{} {
 		b = AppendUvarints(append(b, handedOutSection), x.HandedOut[:]...)
+	}
+	if x.ReturnedFrom != 0 {
+		b = AppendUvarints(append(b, returnedSection), x.ReturnedFrom)
 	}
 	return b
 }
@@ -73,6 +76,9 @@ func (x *LaneExtras) decodeAnyOrder(d *decode.Decoder) {
 	}
 	if d.Tag(handedOutSection) {
 		readUvarints(d, x.HandedOut[:])
+	}
+	if d.Tag(returnedSection) {
+		x.ReturnedFrom = Seq(d.Uvarint())
 	}
 }
 

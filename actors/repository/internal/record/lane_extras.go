@@ -14,6 +14,7 @@ type LaneExtras struct {
 	EndedWait     EndedWait          // requires LevelTenants
 	DoneAhead     *DoneAhead         // requires LevelQueues
 	HandedOut     [Priorities]Seq    // all waiting packets up to here have been leased, and no later packet is done; requires LevelQueues
+	ReturnedFrom  Seq                // the worker has given up the open lease's packets from here on, or 0; requires LevelQueues
 
 	LeaseEndMs int64          // the log time at which the open lease ends; 0: a new leader restarts the lease. Requires LevelQueues
 	Expired    *ExpiredLeases // requires LevelQueues

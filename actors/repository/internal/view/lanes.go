@@ -190,7 +190,10 @@ func (m *View) OpenGrant(id record.GroupID, repo []byte, res *GrantResult) (sess
 	if err != nil || l.Token == 0 {
 		return "", err
 	}
-	*res = GrantResult{Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: m.state.LevelQueues(), EndMs: l.LeaseEndMs, Expired: l.Expired}
+	*res = GrantResult{
+		Code: state.OK, Token: l.Token, Priority: l.LeasePriority, AnyOrder: m.state.LevelQueues(),
+		EndMs: l.LeaseEndMs, Expired: l.Expired, ReturnedFrom: l.ReturnedFrom,
+	}
 	list, err := m.state.ListWaiting(g, r, l, l.LeasePriority, l.Cursors[l.LeasePriority], l.LeaseLast, state.MaxLimit)
 	if err != nil {
 		return "", err
@@ -237,4 +240,5 @@ type GrantResult struct {
 	AnyOrder        bool  // the feature level allows Settle.Ahead
 	EndMs           int64 // the lease's stored end, as log time; 0: none
 	Expired         *record.ExpiredLeases
+	ReturnedFrom    record.Seq // from OpenGrant: the worker has given up the packets from here on; 0: none
 }
