@@ -76,8 +76,9 @@ func (c *sqsClient) call(action string, request map[string]any) (answer sqsAnswe
 // callUntilDone repeats an action until all of it has succeeded.
 func (c *sqsClient) callUntilDone(action string, request map[string]any) (answer sqsAnswer) {
 	_ = c.u.withTimeout(action, func(ctx context.Context) error {
-		for ok := false; ctx.Err() == nil && c.u.noViolations(); sleep(time.Second) {
-			if answer, ok = c.call(action, request); ok && len(answer.Failed) == 0 {
+		for ; ctx.Err() == nil && c.u.noViolations(); sleep(time.Second) {
+			if got, ok := c.call(action, request); ok && len(got.Failed) == 0 {
+				answer = got
 				break
 			}
 		}
