@@ -99,12 +99,8 @@ func TestVisibilityInAStandardQueue(t *testing.T) {
 		second := c.receive(url, "b", "WaitTimeSeconds", 20)[0]
 		c.want(second, "Attributes/ApproximateReceiveCount", "2")
 
-		for _, seconds := range []int{0, 15, 1} { // an old handle can only lengthen the present receive
-			c.do("ChangeMessageVisibility", hide(url, first[1], seconds))
-			c.receive(url, "")
-		}
-		c.receive(url, "", "WaitTimeSeconds", 14)
-		c.receive(url, "b", "WaitTimeSeconds", 2)
+		c.do("ChangeMessageVisibility", hide(url, first[1], 0)) // an old handle acts on the present receive
+		c.receive(url, "b")
 		for range 2 {
 			c.do("DeleteMessage", about(url, first[1]))
 		}

@@ -1,8 +1,6 @@
 package sqs
 
 import (
-	"time"
-
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
@@ -135,8 +133,7 @@ func renewalOf(q *queue, e handled) (*waystationv1.LeaseRef, error) {
 }
 
 // changeLate handles a change of visibility whose lease has ended. As in SQS, a standard queue applies the change to the
-// message's present receive. It never shortens that receive, because a third receiver would then repeat the work of the
-// second. A message that is visible stays visible.
+// message's present receive. A message that is visible stays visible.
 func (o *op) changeLate(q *queue, lease *waystationv1.LeaseRef) error {
 	h := handle{lease.GetSequence(), lease.GetLeaseToken(), lease.GetRepoId()}
 	switch state, err := o.stateOf(q, h); {
@@ -150,9 +147,8 @@ func (o *op) changeLate(q *queue, lease *waystationv1.LeaseRef) error {
 		return nil
 	}
 	repo, err := call(o, o.cfg.Node.GetRepository, &waystationv1.GetRepositoryRequest{RepoId: h.repo, Group: q.name})
-	until := time.Now().Add(time.Duration(lease.GetLeaseMs()) * time.Millisecond)
 	for _, lane := range repo.GetGroups() {
-		if lease.LeaseToken = lane.GetLeaseToken(); lease.GetLeaseToken() != 0 && until.After(lane.GetLeasedUntil().AsTime()) {
+		if lease.LeaseToken = lane.GetLeaseToken(); lease.GetLeaseToken() != 0 {
 			err = o.renew(q, []*waystationv1.LeaseRef{lease})[0]
 		}
 	}
