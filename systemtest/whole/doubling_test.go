@@ -51,6 +51,7 @@ func (u *randomUser) awaitFaultOrPause(rng *rand.Rand) bool {
 func (o *partitionOperator) double(interrupt bool) {
 	u := o.u
 	defer u.faults.begin()() // to clients, a split is an orderly change of leader
+	defer u.splits.begin()()
 	o.request("POST", "/v1/partitions/double", map[string]any{"target": o.target}, &struct{}{})
 	u.logger.Info("doubling", "target", o.target, "interrupt", interrupt)
 	u.countIf(o.stopped, "doubling resumed")

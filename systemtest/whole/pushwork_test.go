@@ -139,6 +139,9 @@ func (e *pushEpisode) settle(how string) {
 		status := e.do("POST", "/v1/groups/"+e.group+"/settle", map[string]any{"settlements": []jsonSettlement{s}}, &struct{}{}, http.StatusConflict)
 		e.require((status == http.StatusOK) == l.leased || how == "release", "the settlement has the status %d", status)
 	}
+	if leasedAt := e.lease.LeaseExpiresAt.Add(-episodeTime); e.rate.limit+e.budget.limit > 0 && e.w.u.splits.overlaps(leasedAt, time.Now()) {
+		e.ended = true // a split may lose the lease's refund: see docs/operate/partitions.md
+	}
 	if e.lease = nil; !l.leased || e.ended {
 		return
 	}

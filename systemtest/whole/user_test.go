@@ -36,6 +36,7 @@ type randomUser struct {
 	deletedGroups []*groupLedger
 
 	faults  timeline
+	splits  timeline
 	outages timeline       // the faults that may leave a partition without a reachable leader for seconds
 	reader  *client.Client // the client that reads live output
 
