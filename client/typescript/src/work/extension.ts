@@ -2,10 +2,8 @@ import { checkInteger } from "../check.js";
 import { StaleLeaseError, WaystationError } from "../errors.js";
 import type { Delivery } from "./delivery.js";
 import type { Lane } from "./ledger.js";
-import type { WorkContext } from "./options.js";
+import { MAX_LEASE_MS, type WorkContext } from "./options.js";
 import { EXTEND_LEASE, type Extendable, type Packet } from "./packet.js";
-
-const MAX_LEASE_MS = 12 * 60 * 60 * 1000;
 
 /**
  * Makes a packet's lease last for at least `ms` from now, up to 12 hours, even without renewals. The handler then continues through

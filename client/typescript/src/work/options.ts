@@ -102,6 +102,7 @@ export interface WorkContext {
   ledger: Ledger;
 }
 
+export const MAX_LEASE_MS = 43_200_000;
 const DEFAULT_BATCH = 32;
 const MAX_UINT32 = 2 ** 32 - 1;
 const MAX_PACKETS = 1 << 20;
@@ -123,7 +124,7 @@ const CHECKS: Record<keyof WorkOptions, Check> = {
   drainTimeoutMs: whole(0),
   exitWhenEmptyMs: whole(0),
   timeLimitMs: whole(1),
-  leaseMs: whole(1000, 43_200_000),
+  leaseMs: whole(1000, MAX_LEASE_MS),
   credit: whole(1, MAX_PACKETS),
   maxBatch: whole(1, MAX_PACKETS),
   existingGroup: typed("boolean"),

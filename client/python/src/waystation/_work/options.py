@@ -12,6 +12,7 @@ from typing import Any, Protocol, TypedDict
 from .. import _proto
 from .._errors import InvalidArgumentError
 from .._packet import random_name
+from .durations import MAX_LEASE, check_seconds
 from .outcomes import Settled
 
 MAX_CREDIT = 16_384  # the highest credit that a node accepts
@@ -104,7 +105,7 @@ class StreamOptions:
         if not isinstance(self.group, str) or not self.group:
             raise InvalidArgumentError(f"{self.group!r} is not the name of a group", field="group")
         if self.lease is not None:
-            check_seconds("lease", self.lease, 1, 43_200)
+            check_seconds("lease", self.lease, 1, MAX_LEASE)
         host = socket.gethostname().encode("ascii", "replace")[:64].decode()
         worker = f"{host}-{os.getpid()}-{random_name()[:12]}"  # host and pid alone repeat after a container restart
         values = {
@@ -152,8 +153,3 @@ def check_work_options(options: Mapping[str, Any]) -> None:
 def check_count(name: str, value: object, least: int, most: int) -> None:
     if not isinstance(value, int) or not least <= value <= most:
         raise InvalidArgumentError(f"{value!r} is not an int between {least} and {most}", field=name)
-
-
-def check_seconds(name: str, value: object, least: float, most: float) -> None:
-    if not isinstance(value, int | float) or not least <= value <= most:
-        raise InvalidArgumentError(f"{value!r} is not between {least:g} and {most:g} seconds", field=name)

@@ -11,8 +11,8 @@ from .._compression import decompress
 from .._errors import InvalidArgumentError
 from .._packet import Content, PacketOptions, build_packet, to_bytes
 from .checksum import crc32c
+from .durations import MAX_LEASE, check_seconds
 
-_MAX_LEASE = 12 * 3600
 _MAX_NEXT_PACKETS = 16
 _MAX_NEXT_BYTES = 1 << 20
 _UNORDERED_SUFFIX = re.compile(r"(?<=.)~unordered-[0-9a-f]{32}\Z", re.DOTALL)
@@ -202,8 +202,7 @@ class Packet:
         The handler then continues through an outage of that length. If the worker dies, the repository waits until the
         time has passed. This never shortens the lease. It does not wait for the network, and a refusal is logged.
         """
-        if not isinstance(seconds, int | float) or not 0 <= seconds <= _MAX_LEASE:
-            raise InvalidArgumentError(f"{seconds!r} is not between 0 and {_MAX_LEASE} seconds", field="seconds")
+        check_seconds("seconds", seconds, 0, MAX_LEASE)
         self._source.origin.extend_lease(self, seconds)
 
     def set_cost(self, cost: int) -> None:

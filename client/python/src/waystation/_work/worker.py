@@ -16,7 +16,8 @@ from .._errors import InvalidArgumentError
 from .._packet import random_name
 from . import signals
 from .calls import Across, Batch, Single
-from .options import StreamOptions, WorkOptions, check_count, check_seconds, check_work_options
+from .durations import check_seconds
+from .options import StreamOptions, WorkOptions, check_count, check_work_options
 from .scheduler import Scheduler
 from .slots import Runner, TaskSlot, ThreadSlot
 from .stream import WorkStream

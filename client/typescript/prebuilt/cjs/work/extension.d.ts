@@ -1,6 +1,6 @@
 import type { Delivery } from "./delivery.js";
 import type { Lane } from "./ledger.js";
-import type { WorkContext } from "./options.js";
+import { type WorkContext } from "./options.js";
 import { type Packet } from "./packet.js";
 /**
  * Makes a packet's lease last for at least `ms` from now, up to 12 hours, even without renewals. The handler then continues through

@@ -4,15 +4,15 @@ exports.extendLease = extendLease;
 exports.queueExtension = queueExtension;
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
+const options_js_1 = require("./options.js");
 const packet_js_1 = require("./packet.js");
-const MAX_LEASE_MS = 12 * 60 * 60 * 1000;
 /**
  * Makes a packet's lease last for at least `ms` from now, up to 12 hours, even without renewals. The handler then continues through
  * an outage of that length. If the worker dies, the repository waits until the time has passed. This never shortens the lease.
  * The request is sent in the background, and a refusal is reported to `onWarning`.
  */
 function extendLease(packet, ms) {
-    (0, check_js_1.checkInteger)("ms", ms, 0, MAX_LEASE_MS);
+    (0, check_js_1.checkInteger)("ms", ms, 0, options_js_1.MAX_LEASE_MS);
     packet[packet_js_1.EXTEND_LEASE]?.(ms);
 }
 /** Sends an extension after the lane's earlier ones, because the node applies the last length even if it is shorter. */

@@ -93,4 +93,5 @@ export interface WorkContext {
     config: WorkConfig;
     ledger: Ledger;
 }
+export declare const MAX_LEASE_MS = 43200000;
 export declare function configure(group: string, options: WorkOptions, batches: boolean, processName?: string): WorkConfig;

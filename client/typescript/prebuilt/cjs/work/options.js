@@ -1,10 +1,12 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
+exports.MAX_LEASE_MS = void 0;
 exports.configure = configure;
 const check_js_1 = require("../check.js");
 const errors_js_1 = require("../errors.js");
 const bytes_js_1 = require("../wire/bytes.js");
 const outcomes_js_1 = require("./outcomes.js");
+exports.MAX_LEASE_MS = 43_200_000;
 const DEFAULT_BATCH = 32;
 const MAX_UINT32 = 2 ** 32 - 1;
 const MAX_PACKETS = 1 << 20;
@@ -24,7 +26,7 @@ const CHECKS = {
     drainTimeoutMs: whole(0),
     exitWhenEmptyMs: whole(0),
     timeLimitMs: whole(1),
-    leaseMs: whole(1000, 43_200_000),
+    leaseMs: whole(1000, exports.MAX_LEASE_MS),
     credit: whole(1, MAX_PACKETS),
     maxBatch: whole(1, MAX_PACKETS),
     existingGroup: typed("boolean"),

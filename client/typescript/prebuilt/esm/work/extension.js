@@ -1,7 +1,7 @@
 import { checkInteger } from "../check.js";
 import { StaleLeaseError, WaystationError } from "../errors.js";
+import { MAX_LEASE_MS } from "./options.js";
 import { EXTEND_LEASE } from "./packet.js";
-const MAX_LEASE_MS = 12 * 60 * 60 * 1000;
 /**
  * Makes a packet's lease last for at least `ms` from now, up to 12 hours, even without renewals. The handler then continues through
  * an outage of that length. If the worker dies, the repository waits until the time has passed. This never shortens the lease.

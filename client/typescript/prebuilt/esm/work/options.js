@@ -2,6 +2,7 @@ import { checkInteger, checkOptions, checkText, typeName } from "../check.js";
 import { invalid, WaystationError } from "../errors.js";
 import { randomName } from "../wire/bytes.js";
 import { describe, isDead } from "./outcomes.js";
+export const MAX_LEASE_MS = 43_200_000;
 const DEFAULT_BATCH = 32;
 const MAX_UINT32 = 2 ** 32 - 1;
 const MAX_PACKETS = 1 << 20;
@@ -21,7 +22,7 @@ const CHECKS = {
     drainTimeoutMs: whole(0),
     exitWhenEmptyMs: whole(0),
     timeLimitMs: whole(1),
-    leaseMs: whole(1000, 43_200_000),
+    leaseMs: whole(1000, MAX_LEASE_MS),
     credit: whole(1, MAX_PACKETS),
     maxBatch: whole(1, MAX_PACKETS),
     existingGroup: typed("boolean"),
