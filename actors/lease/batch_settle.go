@@ -210,10 +210,10 @@ func (b *Batch[T]) stopAt(at int) (freed int) {
 // TakeStranded removes the settlements that can no longer take effect, because the lease ends before
 // their packets. It appends their answers to dst, and the answer to a failure that goes ahead.
 func (b *Batch[T]) TakeStranded(dst []SettleReply[T]) []SettleReply[T] {
-	kept := b.tickets[:0]
+	kept, returnIsStored := b.tickets[:0], b.returnedFrom != 0 && b.failureAhead() == b.returnedFrom
 	for _, w := range b.tickets {
 		switch {
-		case w.at == b.failIndex && b.failureAhead() != 0 && b.failureAhead() == b.returnedFrom:
+		case w.at == b.failIndex && returnIsStored:
 			dst = append(dst, b.ticketAnswer(w, false))
 		case w.at < b.stopIndex || w.at == b.failIndex || b.items[w.at].isDoneAhead():
 			kept = append(kept, w)
