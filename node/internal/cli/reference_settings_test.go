@@ -55,7 +55,7 @@ func settingsTable(title, introduction string, defaults proto.Message) string {
 		if s.GetFixed() {
 			values += "fixed at the creation"
 		}
-		if !s.IsZero(defaults) {
+		if !s.IsZero(defaults) || len(s.GetChoices()) > 0 { // IsZero includes the first choice
 			standard = s.Format(s.In(defaults))
 		}
 		text += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", s.Name(), flag, values, cmp.Or(standard, "-"), strings.ReplaceAll(s.GetHelp(), "*", `\*`))
