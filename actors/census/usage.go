@@ -72,7 +72,7 @@ func namespacesOf(m *repository.View) (ids []namespace.ID) {
 // extendsRetention reports whether a group's own time to live replaces the retention.
 func extendsRetention(m *repository.View, id repository.GroupID) bool {
 	g, _ := m.GroupByID(id)
-	return g.OnExpiry.String() == "delete" && g.TimeToLiveMs != 0
+	return g.OnExpiry == repository.ExpiryDelete && g.TimeToLiveMs != 0
 }
 
 // retentionUsage compares the age of each group's oldest watched packet with the retention. It ignores packets that are not due yet.

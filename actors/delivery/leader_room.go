@@ -39,7 +39,7 @@ func (pl *partitionLeader) lacksRoomFor(f *diagnosis.Facts) (expired bool) {
 	if f.Lane.AwaitsWalk {
 		return room == maintenance.Exhausted
 	}
-	if room == maintenance.Ample || room == maintenance.Short && f.Group.OnExpiry.String() == "delete" {
+	if room == maintenance.Ample || room == maintenance.Short && f.Group.OnExpiry == repository.ExpiryDelete {
 		return false
 	}
 	_ = pl.partition.View(func(m *repository.View) (err error) { // the lane was just read, so an error has been reported

@@ -85,7 +85,7 @@ func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
 	}
 	_, limits, _ := m.Namespace(ns)
 	info, _, err := m.Repo(nocopy.Bytes(repo))
-	if err != nil || info.Backlog/2 < limits.BacklogPackets && info.BacklogBytes/2 < limits.BacklogBytes {
+	if err != nil || !repository.IsBacklogFullForWorkers(info.Backlog, info.BacklogBytes, &limits) {
 		return nil, err
 	}
 	return refusedNextBacklog, nil

@@ -174,3 +174,8 @@ const workersMarginBytes = 64 << 20
 func IsFullForWorkers(usedBytes, limitBytes uint64) bool {
 	return limitBytes > 0 && usedBytes > workersMarginBytes && (usedBytes-workersMarginBytes)/2 >= limitBytes
 }
+
+// IsBacklogFullForWorkers is IsFullForWorkers for the backlog of one repository.
+func IsBacklogFullForWorkers(packets, bytes uint64, limits *Limits) bool {
+	return packets/2 >= limits.BacklogPackets || bytes/2 >= limits.BacklogBytes
+}

@@ -256,14 +256,13 @@ func (b *repoPublish) applyPacket(p *commandPacket) (PublishResult, error) {
 }
 
 // enforcesLimits reports whether a full backlog or namespace refuses p. Only workers can make room, so the packets that they
-// must send first are accepted up to twice the limits.
+// must send first have higher limits.
 func (b *repoPublish) enforcesLimits(p *commandPacket) bool {
 	if !b.limited || !b.m.state.LevelProgress() || !wire.ProvenanceOf(p.fields).FromWorker {
 		return b.limited
 	}
 	limits := &b.ns.Limits
-	return b.r.RetainedPackets()/2 >= limits.BacklogPackets || b.r.Bytes/2 >= limits.BacklogBytes ||
-		IsFullForWorkers(b.ns.UsedBytes(), limits.DiskBytes)
+	return IsBacklogFullForWorkers(b.r.RetainedPackets(), b.r.Bytes, limits) || IsFullForWorkers(b.ns.UsedBytes(), limits.DiskBytes)
 }
 
 // addToRun adds an accepted packet to the new run of its priority, and updates the counters.

@@ -88,6 +88,7 @@ const (
 	MarkSeek      = record.MarkSeek
 	MarkPurge     = record.MarkPurge
 
+	ExpiryDelete  = record.ExpiryDelete
 	OrderSkip     = record.OrderSkip
 	OrderBlock    = record.OrderBlock
 	OrderPark     = record.OrderPark

@@ -121,7 +121,7 @@ var kinds = []kindInfo{
 	{MemoryHigh, warning, "A node uses more memory than its limit", "Look for clients that leave connections open, or raise --memory-limit. Otherwise restart the node, and report the leak."},
 	{CertificateExpiring, warning, "A certificate expires soon", "Renew the certificate. The node needs no restart."},
 	{keyExpiring, warning, "A key expires soon", "Extend the key with the admin key of the cluster, or give it a new secret with `key rotate --expires`. If the key is no longer needed, revoke it."},
-	{limitNear, warning, "A limit is nearly reached", "Use less, or raise the limit."},
+	{limitNear, warning, "A limit is reached, or nearly reached", "Use less, or raise the limit."},
 	{backupOld, warning, "The last backup is old", "Read the output of the last backup job, and make a backup now."},
 	{splitBlocked, warning, "A doubling of the partitions cannot go on", "Remove the cause, and the doubling continues by itself. Or stop it with `partitions stop`."},
 	{groupPaused, notice, "A group is paused", "Resume the group when its workers are ready."},
