@@ -16,8 +16,8 @@ type laneKey struct {
 }
 
 // loadLeases runs at the start of a term. It adopts the open leases from the applied state, and
-// gives each its full length again, because renewals are not in the log. A lease with a stored end keeps
-// that end instead. loadLeases then opens the groups' windows. It returns false if the term ended first.
+// gives each its full length again, because renewals are not in the log. inheritedTime has the
+// exceptions. loadLeases then opens the groups' windows. It returns false if the term ended first.
 func (pl *partitionLeader) loadLeases(term uint64, stop <-chan struct{}) bool {
 	var open []repository.Lease
 	byID := map[repository.GroupID]repository.GroupConfig{}
@@ -121,7 +121,7 @@ func (pl *partitionLeader) adoptLease(x *repository.Lease, groups map[repository
 		return nil
 	}
 	if l := former[laneKey{x.Group, x.Repo}]; l != nil && l.token == x.Token && res.ReturnedFrom == 0 && l.canResume(res.Packets) {
-		l.storedEndMs = res.EndMs
+		l.storedEndMs, l.renewedMs = res.EndMs, res.RenewedMs
 		l.runUntil(pl.service.mono() + l.inheritedTime())
 		l.resume(res.Packets[0].Seq, outlet, holds)
 		return l

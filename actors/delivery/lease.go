@@ -26,11 +26,13 @@ type openLease struct {
 	suspect            bool   // the first packet may have crashed its workers
 	startsFirst        bool   // see Delivery.StartsFirst
 	tenant             string // see Delivery.Tenant
+	isLong             bool   // its renewals are logged, even without a stored end
 	anyOrder           bool   // settlements may go ahead: see settle_ahead.go
 
 	priority    repository.Priority
 	expired     *repository.ExpiredLeases // earlier attempts at the packets after the first
 	storedEndMs int64                     // the stored end at the grant or at the start of the term, as log time; 0: none
+	renewedMs   int64                     // GrantResult.RenewedMs at the grant or at the start of the term
 
 	times     *lease.EndTimes            // not nil if the lease has a stored end; guarded by leader.mu
 	deadline  lease.Deadline[*openLease] // guarded by leader.mu
@@ -60,7 +62,7 @@ type openLease struct {
 func newLease(s *session, pl *partitionLeader, repo string, leaseMs uint32, res *repository.GrantResult) *openLease {
 	l := &openLease{
 		s: s, leader: pl, repo: repo, token: res.Token, attempt: res.Attempt, leaseMs: leaseMs, laneHasMore: res.More, hasOtherPriorities: res.OtherPriorities, suspect: res.Suspect,
-		anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, tenant: res.Tenant,
+		isLong: res.RenewedMs != 0, anyOrder: res.AnyOrder, priority: res.Priority, expired: res.Expired, storedEndMs: res.EndMs, renewedMs: res.RenewedMs, tenant: res.Tenant,
 	}
 	l.deadline.Value, l.createdAt = l, pl.service.mono()
 	l.batch.Reset(res.Packets)

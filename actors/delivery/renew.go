@@ -117,7 +117,7 @@ const (
 )
 
 // runRenewals answers finished renewals, and starts a new round if one is due. Most renewals are not written to the log:
-// one read barrier confirms all renewals that arrived before the barrier started. If a lease has a stored end, an entry
+// one read barrier confirms all renewals that arrived before the barrier started. If a lease is long or has a stored end, an entry
 // replaces the barrier (renew_logged.go). The argument is the time at which the caller plans to call runRenewals again.
 // The result is that time, or an earlier time if a round is due sooner.
 func (pl *partitionLeader) runRenewals(next time.Duration) time.Duration {

@@ -28,7 +28,7 @@ const (
 
 // loggedRenewal is the command for one lease in a round. All of the round's requests for that lease share it.
 type loggedRenewal struct {
-	l      *openLease // nil for a hidden packet
+	l      *openLease // nil for a hidden packet, and for the restart of a long lease
 	cmd    repository.Renewal
 	expiry *settleOp // not nil if the command ends the lease
 	out    repository.SettleOutcome
@@ -45,16 +45,19 @@ func (pl *partitionLeader) storesLeaseEnds() bool {
 	return pl.hasLevelQueues.Load()
 }
 
-// moveEndsLocked applies the renewals of leases that have or get a stored end, and returns the commands to log. The caller holds pl.mu.
+// moveEndsLocked applies the renewals of leases that have or get a stored end, and returns the commands to log. These include
+// the renewals of long leases. The caller holds pl.mu.
 func (pl *partitionLeader) moveEndsLocked(round []renewRequest, now time.Duration) (list []*loggedRenewal) {
-	var hidden []*loggedRenewal
+	var ready []*loggedRenewal // these commands change no time in memory
 	for i := range round {
 		switch r := &round[i]; {
 		case r.separate && (r.l == nil || !pl.isOpenLocked(r.l)):
 			r.l, r.logged = nil, hiddenRenewal(r)
-			hidden = append(hidden, r.logged)
+			ready = append(ready, r.logged)
 		case r.hasLength || r.l.times != nil:
 			r.refusal = pl.admitLoggedLocked(r)
+		case r.l.isLong: // the entry replaces the barrier, and applyRenewal then restarts the lease as usual
+			ready = append(ready, &loggedRenewal{cmd: repository.Renewal{Group: r.lane.group, Repo: nocopy.Bytes(r.lane.repo), Token: r.token, LeaseMs: repository.OwnLength}})
 		}
 	}
 	byLease := map[*openLease]*loggedRenewal{}
@@ -72,7 +75,7 @@ func (pl *partitionLeader) moveEndsLocked(round []renewRequest, now time.Duratio
 	for _, x := range list {
 		pl.prepareLocked(x, now)
 	}
-	return append(list, hidden...)
+	return append(list, ready...)
 }
 
 // admitLoggedLocked checks a renewal that must be logged, and makes sure that its lease has times. The caller holds pl.mu.
@@ -211,12 +214,17 @@ func (x *loggedRenewal) answer() (expiresMs int64, refusal *refuse.Refusal) {
 	return l.promisedMs, nil
 }
 
-// inheritedTime returns how long a new leader lets a stored lease run.
+// inheritedTime returns how long a new leader lets a stored lease run. A long lease gets the rest of its time, plus the length of
+// the longest other lease. That margin covers differences between clocks, and lets the worker reconnect after an outage.
 func (l *openLease) inheritedTime() time.Duration {
-	if l.storedEndMs == 0 {
-		return l.length()
+	switch {
+	case l.storedEndMs != 0:
+		return l.inheritedUntil(l.storedEndMs)
+	case l.isLong:
+		leftMs := max(l.renewedMs+int64(l.leaseMs)-l.leader.service.cfg.NowMs(), 0)
+		return min(time.Duration(leftMs+repository.LongLeaseMs)*time.Millisecond, l.length())
 	}
-	return l.inheritedUntil(l.storedEndMs)
+	return l.length()
 }
 
 // inheritedUntil returns how much time a new leader leaves until a stored log time.

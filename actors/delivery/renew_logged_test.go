@@ -255,3 +255,30 @@ func TestRenewalWithALengthWaitsForItsEntry(t *testing.T) {
 		d.wantEndIn(59 * time.Second)
 	})
 }
+
+func TestNewLeaderDoesNotRestartALongLease(t *testing.T) {
+	const margin = 2 * time.Minute
+	elect := func(d *deliveryHarness, _ []Delivery) { d.reelect("r") }
+	for name, c := range map[string]struct {
+		after10Minutes func(d *deliveryHarness, held []Delivery)
+		left           time.Duration
+	}{
+		"nothing happens":  {func(*deliveryHarness, []Delivery) {}, 30*time.Minute + margin},
+		"another election": {elect, 30*time.Minute + margin},
+		"a split":          {func(d *deliveryHarness, _ []Delivery) { d.split() }, 30*time.Minute + margin},
+		"a renewal":        {func(d *deliveryHarness, held []Delivery) { d.mustRenew(refOf(&held[0])) }, 40*time.Minute + margin},
+		"a settlement":     {func(d *deliveryHarness, held []Delivery) { d.mustFinish(&held[0]) }, 40*time.Minute + margin},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDelivery(t, func(s *harnessSettings) { s.relay.Partitions = 1 }, func(_ *testing.T, d *deliveryHarness) {
+				d.send("r", 3)
+				held := d.pull(PullConfig{LeaseMs: 3_600_000})
+				actorstest.Pass(10 * time.Minute)
+				c.after10Minutes(d, held)
+				actorstest.Pass(20 * time.Minute)
+				elect(d, held)
+				d.wantEndIn(c.left)
+			})
+		})
+	}
+}

@@ -263,6 +263,8 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	l.LeaseMs, l.Dirty = leaseMs, true
 	if m.retriesForEver(g) {
 		l.LeaseEndMs = m.state.LogTimeMs + int64(leaseMs)
+	} else if leaseMs > LongLeaseMs && m.state.LevelProgress() {
+		l.RenewedMs = m.state.LogTimeMs
 	}
 	if l.Session != string(session) { // a lane often keeps its worker: avoid the allocation
 		l.Session = string(session)
@@ -270,7 +272,7 @@ func (m *Machine) startLease(g *state.Group, r *state.Repo, l *state.Lane, prior
 	*res = GrantResult{
 		Code: OK, Token: l.Token, Priority: priority, Attempt: h.Attempts,
 		Packets: m.keepPicked(), More: r.Priorities[priority].Last > l.LeaseLast || l.Redriven[priority] > 0,
-		Suspect: h.Failures.AllSilent(), AnyOrder: m.state.LevelQueues(), EndMs: l.LeaseEndMs, Expired: l.Expired, Tenant: m.state.DeliveredTenant(g, r, l),
+		Suspect: h.Failures.AllSilent(), AnyOrder: m.state.LevelQueues(), EndMs: l.LeaseEndMs, RenewedMs: l.RenewedMs, Expired: l.Expired, Tenant: m.state.DeliveredTenant(g, r, l),
 	}
 	if l.ByKind {
 		res.More = l.Taken[priority]+l.Redriven[priority] > uint64(len(m.picked))

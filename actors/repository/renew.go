@@ -2,6 +2,7 @@ package repository
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/waystation/waystation/actors/repository/internal/record"
 	"github.com/waystation/waystation/actors/repository/internal/state"
@@ -12,6 +13,16 @@ import (
 // stored end with its first renewal that states a length. In a group with unlimited attempts it has one from its grant
 // on. The leader logs every renewal of such a lease, so the stored end covers all promises. Apply never acts on that
 // time: the leader still proposes the expiry.
+//
+// Restarting a long lease would keep a dead worker's packets for hours after each change of leader. So from LevelProgress
+// on, the lane stores when such a lease last started its length, and the leader logs its renewals too.
+
+const (
+	// LongLeaseMs is the length above which a lease is long.
+	LongLeaseMs = 2 * 60_000
+	// OwnLength as a Renewal's LeaseMs restarts a long lease, and stores no end.
+	OwnLength = math.MaxUint32
+)
 
 // Renewal sets the stored end of a lease. It requires [LevelQueues].
 type Renewal struct {
@@ -78,6 +89,10 @@ func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
 	if l == nil {
 		return SettleOutcome{Code: Stale, Ended: true}, err
 	}
+	if x.LeaseMs == OwnLength {
+		m.restartLongLease(g, r, l)
+		return SettleOutcome{Code: OK}, nil
+	}
 	m.storeTimes(l, x.Times)
 	if x.LeaseMs > 0 {
 		l.LeaseEndMs, l.Dirty = m.state.LogTimeMs+int64(x.LeaseMs), true
@@ -90,6 +105,13 @@ func (m *Machine) renewLease(x *Renewal) (SettleOutcome, error) {
 		h.NotBeforeMs = min(h.NotBeforeMs, m.state.LogTimeMs)
 	}
 	return out, err
+}
+
+func (m *Machine) restartLongLease(g *state.Group, r *state.Repo, l *state.Lane) {
+	if l.RenewedMs != 0 {
+		l.RenewedMs, l.Dirty = m.state.LogTimeMs, true
+		m.touchLane(g, r, l)
+	}
 }
 
 // retriesForEver reports whether the group's attempts are unlimited. Such a group need not find out which packet of a

@@ -114,6 +114,8 @@ func (m *Machine) settleLane(s *Settle) (SettleOutcome, error) {
 		if out.Dead, err = m.endLease(g, r, l, s); err == nil {
 			err = m.supersedeOutdated(g, r, l)
 		}
+	} else {
+		m.restartLongLease(g, r, l)
 	}
 	return out, err
 }
@@ -163,7 +165,7 @@ func (m *Machine) endLease(g *state.Group, r *state.Repo, l *state.Lane, s *Sett
 	if l.Times != nil {
 		m.keepHidden(l, s.Kind)
 	}
-	l.Worker, l.LeasedMs, l.LeaseEndMs, l.ReturnedFrom, l.LeaseOutlet = nil, 0, 0, 0, 0
+	l.Worker, l.LeasedMs, l.LeaseEndMs, l.RenewedMs, l.ReturnedFrom, l.LeaseOutlet = nil, 0, 0, 0, 0, 0
 	l.Ended.Add(record.EndedLease{Token: token, Kind: s.Kind, Through: min(l.Cursors[priority], l.LeaseLast)})
 	if m.state.LevelQueues() {
 		rememberLease(g, l)

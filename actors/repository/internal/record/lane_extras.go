@@ -21,6 +21,7 @@ type LaneExtras struct {
 	Times      *PacketTimes   // requires LevelProgress
 
 	LeaseOutlet uint32 // the pull or stream that may take the open lease back, or 0; requires LevelProgress
+	RenewedMs   int64  // the log time at which a long lease was last granted, renewed or partly settled, or 0; requires LevelProgress
 }
 
 // Wait identifies a waiting packet. SinceMs is when that packet, or the oldest packet that it has superseded, began to wait.
@@ -34,7 +35,7 @@ const longestWaitSection, tenantSection, endedWaitSection, chargedTenantSection,
 
 const leaseEndSection, expiredLeasesSection, packetTimesSection = 0x49, 0x4a, 0x50
 
-const leaseOutletSection = 0x58
+const leaseOutletSection, leaseRenewedSection = 0x58, 0x59
 
 func (x *LaneExtras) appendExtras(b []byte) []byte {
 	b = AppendUvarints(AppendUvarints(AppendUvarints(b, x.Gaps[:]...), x.GapFloors[:]...), uint64(x.Valued), uint64(x.OutputThrough))
@@ -62,6 +63,9 @@ func (x *LaneExtras) appendExtras(b []byte) []byte {
 	}
 	if x.LeaseOutlet != 0 {
 		b = AppendUvarints(append(b, leaseOutletSection), x.LeaseOutlet)
+	}
+	if x.RenewedMs != 0 {
+		b = AppendUvarints(append(b, leaseRenewedSection), uint64(x.RenewedMs))
 	}
 	c := x.Charge
 	if c == nil {
@@ -107,6 +111,9 @@ func (x *LaneExtras) decodeExtras(d *decode.Decoder) {
 	}
 	if d.Tag(leaseOutletSection) {
 		x.LeaseOutlet = uint32(d.Uvarint())
+	}
+	if d.Tag(leaseRenewedSection) {
+		x.RenewedMs = int64(d.Uvarint())
 	}
 	tenant, windows := "", WindowSet{}
 	if d.Tag(chargedTenantSection) {
