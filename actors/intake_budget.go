@@ -23,6 +23,9 @@ type intakeBudget struct {
 	drainedBytes atomic.Int64 // total of all answered entries; gives the drain rate
 }
 
+// IntakeBytes returns the size of the packets that this node has admitted and not proposed yet.
+func (r *Relay) IntakeBytes() int { return r.intake.used() }
+
 func (b *intakeBudget) used() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -65,7 +65,7 @@ type Partition struct {
 	recent   census.Recent
 	commits  timing.Commits
 
-	packetRefusalFunc atomic.Pointer[func() *refuse.Refusal] // see RefusePacketsWhile
+	packetRefusalFunc atomic.Pointer[func(bytes int) *refuse.Refusal] // see RefusePacketsWhile
 
 	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
 	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled
@@ -196,9 +196,10 @@ func enqueue[T any](p *Partition, q *fifo.Queue[T], v T, urgent bool) *refuse.Re
 }
 
 // RefusePacketsWhile makes the partition refuse new packets whenever why returns a refusal.
-// Commands continue, and resends of accepted packets still get their receipts. why must be fast and
-// safe for concurrent use. Each call replaces the previous function, and nil removes it.
-func (p *Partition) RefusePacketsWhile(why func() *refuse.Refusal) {
+// Commands continue, and resends of accepted packets still get their receipts. why gets the size of the packets
+// that are queued if it returns nil, or 0 for a mere question. It must be fast and safe for concurrent use. Each call
+// replaces the previous function, and nil removes it.
+func (p *Partition) RefusePacketsWhile(why func(bytes int) *refuse.Refusal) {
 	if why == nil {
 		p.packetRefusalFunc.Store(nil)
 		return
@@ -208,16 +209,22 @@ func (p *Partition) RefusePacketsWhile(why func() *refuse.Refusal) {
 
 // PacketRefusal returns why the partition refuses new packets at the moment, or nil. A caller that
 // publishes through Command must respect it. See RefusePacketsWhile.
-func (p *Partition) PacketRefusal() *refuse.Refusal {
+func (p *Partition) PacketRefusal() *refuse.Refusal { return p.refusalOf(0) }
+
+func (p *Partition) refusalOf(bytes int) *refuse.Refusal {
 	if why := p.packetRefusalFunc.Load(); why != nil {
-		return (*why)()
+		return (*why)(bytes)
 	}
 	return nil
 }
 
 // queuePackets queues packets of one repository, all or none.
 func (p *Partition) queuePackets(packets []queuedPacket) *refuse.Refusal {
-	if refusal := p.PacketRefusal(); refusal != nil {
+	bytes := 0
+	for i := range packets {
+		bytes += chargedBytes(packets[i].in.packet(packets[i].at))
+	}
+	if refusal := p.refusalOf(bytes); refusal != nil {
 		return refusal
 	}
 	p.mu.Lock()

@@ -167,6 +167,14 @@ func DiskFull(after time.Duration, behind string, nodes ...string) *Refusal {
 	return r
 }
 
+// DiskThrottle refuses packets that arrive so fast that they could use up the disk reserve before the nodes notice.
+func DiskThrottle(after time.Duration) *Refusal {
+	return &Refusal{
+		Code: CodeResourceExhausted, RetryAfter: after, Reason: ReasonDisk,
+		Message: "publishing is slowed down, because it would fill the disks of this partition within seconds; send again, and free disk space",
+	}
+}
+
 // SnapshotThrottle refuses packets that arrive so fast that a replica which is receiving a snapshot
 // could not catch up.
 func SnapshotThrottle(after time.Duration) *Refusal {

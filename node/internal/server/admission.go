@@ -2,6 +2,9 @@ package server
 
 import (
 	"context"
+	"math"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/waystation/waystation/actors"
@@ -29,7 +32,7 @@ const (
 
 // admissionControl makes partitions refuse packets. A partition refuses all packets while no
 // majority of its voters has disk space, and a share of them while a replica has to catch up from a
-// snapshot.
+// snapshot. It also slows down senders that could get far into the reserve before the nodes' reports show that.
 type admissionControl struct {
 	partitions func() []*actors.Partition
 	// voters returns the nodes that hold a raft group's voters.
@@ -44,31 +47,60 @@ type admissionControl struct {
 	nodeName identity.Names
 	// hidesGroups reports whether refusals must name no group, because a sender's key may be for another namespace. It may be nil.
 	hidesGroups func() bool
+	// unwrittenBytes returns the size of the packets that wait in this node, and that no report of headroom counts yet.
+	unwrittenBytes func() int
+	reserve        int64 // bytes
+
+	admitted atomic.Int64 // unwrittenBytes at the last update, plus the bytes that this node's partitions have accepted since
 }
 
 func (a *admissionControl) update() {
+	a.admitted.Store(int64(a.unwrittenBytes()))
 	for _, p := range a.partitions() {
 		p.RefusePacketsWhile(a.refusalFor(p.Group()))
 	}
 }
 
-// refusalFor returns the function that decides whether a partition refuses a packet, or nil if it
-// accepts all packets.
-func (a *admissionControl) refusalFor(g storage.RaftGroupID) func() *refuse.Refusal {
-	if majorityLacksDisk(a.voters(g), a.headroom, 0) {
+// refusalFor returns the function that decides whether a partition refuses packets.
+func (a *admissionControl) refusalFor(g storage.RaftGroupID) func(bytes int) *refuse.Refusal {
+	voters := a.voters(g)
+	if majorityLacksDisk(voters, a.headroom, 0) {
 		r := refuse.DiskFull(diskFullRetryAfter, a.mostBackloggedGroup(g), a.votersLowOnDisk(g)...)
-		return func() *refuse.Refusal { return r }
+		return func(int) *refuse.Refusal { return r }
 	}
-	pressure := a.logPressure(g)
-	if pressure <= 0 {
-		return nil
-	}
-	return func() *refuse.Refusal {
-		if wait := throttleDelay(pressure, time.Now()); wait > 0 {
-			return refuse.SnapshotThrottle(wait)
+	pressure, allowance := a.logPressure(g), a.allowance(voters)
+	return func(bytes int) *refuse.Refusal {
+		if pressure > 0 {
+			if wait := throttleDelay(pressure, time.Now()); wait > 0 {
+				return refuse.SnapshotThrottle(wait)
+			}
 		}
+		if bytes == 0 {
+			return nil
+		}
+		if a.admitted.Load() >= allowance { // the packets that cross it are accepted, so that large ones get a turn
+			return refuse.DiskThrottle(admissionInterval)
+		}
+		a.admitted.Add(int64(bytes))
 		return nil
 	}
+}
+
+// allowance returns how many bytes this node may accept until the next update, for a partition with these voters. Each voter may lead
+// as much, and its report may be two updates old. Together they then use at most a quarter of the reserve on a majority of the voters.
+func (a *admissionControl) allowance(voters []identity.NodeID) int64 {
+	var known []int64
+	for _, n := range voters {
+		if left, ok := a.headroom(n); ok {
+			known = append(known, min(left, math.MaxInt64/2))
+		}
+	}
+	majority := len(voters)/2 + 1
+	if len(known) < majority { // nothing is committed, or the reports are still to come
+		return math.MaxInt64
+	}
+	slices.Sort(known)
+	return (known[len(known)-majority] + a.reserve/4) / int64(2*len(voters))
 }
 
 // votersLowOnDisk returns the names of a raft group's voters that are below their disk reserve.
@@ -122,7 +154,7 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 		pressure = func(storage.RaftGroupID) float64 { return h.LogPressure() }
 	}
 	n.admission = &admissionControl{partitions: n.relay.Partitions, voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
-	n.admission.hidesGroups = n.security.gate.Required
+	n.admission.hidesGroups, n.admission.unwrittenBytes, n.admission.reserve = n.security.gate.Required, n.relay.IntakeBytes, n.disk.reserve
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions, n.disk.free.Load, n.logger)
 	spill.pace = n.engine.PaceBackground
 	n.reclaimer.Store(spill)

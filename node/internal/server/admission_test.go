@@ -43,7 +43,7 @@ func TestBrakedShare(t *testing.T) {
 
 // Packets are refused as soon as no majority of the voters has disk space.
 func TestBrakesAskForVoters(t *testing.T) {
-	const room, low, silent = 1, -1, 0
+	const room, low, silent = 1 << 20, -1, 0
 	disks, strained := [4]int64{}, 0.0
 	b := admissionControl{
 		partitions:  func() []*actors.Partition { return nil },
@@ -67,16 +67,13 @@ func TestBrakesAskForVoters(t *testing.T) {
 		{[4]int64{room, room, room, low}, 3, false}, // no voter
 	} {
 		disks = x.disks
-		if why := b.refusalFor(x.voters); (why != nil) != x.refused || why != nil && (why() == nil || why().RetryAfter <= 0) {
+		if why := b.refusalFor(x.voters)(1); (why != nil) != x.refused || why != nil && why.RetryAfter <= 0 {
 			t.Errorf("%v, %d voters: refused %v", x.disks, x.voters, why != nil)
 		}
 	}
 	disks, strained = [4]int64{room, room, room}, 1
 	why := b.refusalFor(3)
-	if why == nil {
-		t.Fatal("not slowed down")
-	}
-	for end := time.Now().Add(30 * time.Second); why() == nil; {
+	for end := time.Now().Add(30 * time.Second); why(0) == nil; {
 		if time.Now().After(end) {
 			t.Fatal("never refused")
 		}

@@ -17,12 +17,12 @@ import (
 	"github.com/waystation/waystation/node/internal/member"
 )
 
-// Free space is measured once a second, and more often once a fast writer could use up most of the
+// Free space is measured once a second, and more often once a fast writer could reach the
 // reserve within that time.
 const (
 	diskPollInterval       = time.Second
 	scarceDiskPollInterval = 100 * time.Millisecond
-	scarceReserveFactor    = 8 // space is scarce below this multiple of the reserve
+	scarceHeadroomBytes    = 4 << 30
 )
 
 // The hard reserve is the reserve divided by hardReserveDivisor. Below it, the node acknowledges no
@@ -74,7 +74,7 @@ func (d *diskMonitor) watch(ctx context.Context) {
 }
 
 func (d *diskMonitor) pollInterval() time.Duration {
-	if free := d.free.Load(); free >= 0 && free < scarceReserveFactor*d.reserve {
+	if d.headroom() < scarceHeadroomBytes {
 		return scarceDiskPollInterval
 	}
 	return diskPollInterval

@@ -42,8 +42,8 @@ func TestDiskThresholds(t *testing.T) {
 		{999, member.DiskFull, 62, "disk full"},
 		{1000, -3000, 62, "disk nearly full"},
 		{0, member.DiskFull, 0, "disk full"},
-		{31999, 27999, 7749, ""},
-		{32000, 28000, 7750, ""},
+		{4<<30 + 3999, 4<<30 - 1, 1<<30 + 749, ""},
+		{4<<30 + 4000, 4 << 30, 1<<30 + 750, ""},
 		{41000, 37000, 10000, ""},
 	} {
 		free.Store(x.free)
@@ -51,7 +51,7 @@ func TestDiskThresholds(t *testing.T) {
 		left, known := d.knownHeadroom()
 		testkit.Equal(t, fmt.Sprint(x.free, " free"),
 			[]any{d.reportedHeadroom(), d.spillAllowance(), d.problem(), left, known, d.pollInterval() == time.Second, d.checkSnapshotSpace(0) == nil, d.checkSnapshotSpace(1) == nil},
-			[]any{x.told, x.spare, x.trouble, x.free - 4000, true, x.free >= 32000, x.free >= 4000, x.free > 4000})
+			[]any{x.told, x.spare, x.trouble, x.free - 4000, true, x.free >= 4<<30+4000, x.free >= 4000, x.free > 4000})
 	}
 	free.Store(-1)
 	d.poll()

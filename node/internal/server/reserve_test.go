@@ -236,6 +236,26 @@ func filesBytes(dir string) (bytes int64) {
 	return bytes
 }
 
+// Free space is measured and reported with a delay, in which a fast sender could use up the reserve.
+func TestFastSenderIsSlowedDownAboveTheReserve(t *testing.T) {
+	t.Parallel()
+	var disk setDisk
+	n := disk.start(t, func(c *config.Config) { c.Limits.DiskReserve = 4 << 20 })
+	disk.shrinkTo(n, 4<<20+1)
+	var packets []string
+	for i := range 8 {
+		packets = append(packets, fmt.Sprintf(`{"repo_id":"acme/r%d","packet_id":"a","text":%q}`, i, strings.Repeat("x", 1<<20)))
+	}
+	send := func(round int) string {
+		body := strings.ReplaceAll(strings.Join(packets, ","), `"a"`, fmt.Sprintf(`"%d"`, round))
+		_, answer := n.request("POST", "/v1/packets", `{"packets":[`+body+`]}`, "Content-Type", "application/json")
+		return string(answer)
+	}
+	round := 0
+	await(t, "a refusal", func() bool { round++; return strings.Contains(send(round), "publishing is slowed down") })
+	await(t, "receipts for packets that each exceed the allowance", func() bool { return strings.Count(send(round), `"receipt"`) == len(packets) })
+}
+
 // Senders hear about full disks while a new leader cannot commit its first entry, and while there is no leader.
 func TestFullDisksAreNotReportedAsNoLeader(t *testing.T) {
 	t.Parallel()
