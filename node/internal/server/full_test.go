@@ -151,7 +151,7 @@ func TestFullDiskIsWorkedFree(t *testing.T) {
 	content, sent := strings.Repeat("x", 2<<20), 0
 	await(t, "a refusal", func() bool {
 		for range 2 {
-			switch status := n.http("POST", fmt.Sprintf("/v1/repos/acme/r%d/packets", sent%8), content, nil); status {
+			switch status := n.resend("POST", fmt.Sprintf("/v1/repos/acme/r%d/packets", sent%8), content, nil); status {
 			case http.StatusOK:
 				sent++
 			case http.StatusTooManyRequests:
@@ -216,12 +216,12 @@ func TestSettledSpillIsGivenBack(t *testing.T) {
 func TestBackupWithoutRoom(t *testing.T) {
 	t.Parallel()
 	const reserve = 4 << 20
-	n := startWith(t, dataDir(t), server.Hooks{DiskFree: func() int64 { return reserve + 1<<20 }}, uncompressed, func(c *config.Config) {
-		c.Limits.DiskReserve = reserve
-	})
+	var disk setDisk
+	n := disk.start(t, func(c *config.Config) { c.Limits.DiskReserve = reserve })
 	for i := range 8 {
 		n.publish(fmt.Sprintf("acme/r%d", i), strings.Repeat("x", 4<<20))
 	}
+	disk.shrinkTo(n, reserve+1<<20)
 	_, err := backup.Write(t.Context(), filepath.Join(t.TempDir(), "backup"), n.export, func(backup.File) {})
 	if err == nil || !strings.Contains(err.Error(), "no room on disk") {
 		t.Errorf("backup: %v", err)

@@ -57,14 +57,14 @@ func (n *node) decode(request string, answer []byte, out any) {
 	}
 }
 
-// resend makes a request, and repeats it as the error advises while the partition has no leader.
+// resend makes a request, and repeats it as the error advises while the partition has no leader or slows senders down.
 // Leaders also move in a healthy cluster, for some seconds after a node has joined.
 func (n *node) resend(method, path, body string, out any, headers ...string) (status int) {
 	n.t.Helper()
 	var answer []byte
 	await(n.t, "an answer to "+path, func() bool {
 		status, answer = n.request(method, path, body, headers...)
-		return status != http.StatusServiceUnavailable
+		return status != http.StatusServiceUnavailable && !strings.Contains(string(answer), "publishing is slowed down")
 	})
 	n.decode(method+" "+path, answer, out)
 	return status

@@ -34,7 +34,7 @@ func (d *setDisk) start(t *testing.T, change ...func(*config.Config)) *node {
 	t.Helper()
 	d.free.Store(ampleFree)
 	measure := func() int64 { d.polls.Add(1); return d.free.Load() }
-	change = append(change, uncompressed, func(c *config.Config) { c.Limits.DiskReserve, c.Partitions = setReserve, 1 })
+	change = slices.Insert(change, 0, uncompressed, func(c *config.Config) { c.Limits.DiskReserve, c.Partitions = setReserve, 1 })
 	return startWith(t, dataDir(t), server.Hooks{DiskFree: measure}, change...)
 }
 
@@ -240,11 +240,11 @@ func filesBytes(dir string) (bytes int64) {
 func TestFastSenderIsSlowedDownAboveTheReserve(t *testing.T) {
 	t.Parallel()
 	var disk setDisk
-	n := disk.start(t, func(c *config.Config) { c.Limits.DiskReserve = 4 << 20 })
-	disk.shrinkTo(n, 4<<20+1)
+	n := disk.start(t, func(c *config.Config) { c.Limits.DiskReserve = 256 << 10 })
+	disk.shrinkTo(n, 256<<10+1)
 	var packets []string
 	for i := range 8 {
-		packets = append(packets, fmt.Sprintf(`{"repo_id":"acme/r%d","packet_id":"a","text":%q}`, i, strings.Repeat("x", 1<<20)))
+		packets = append(packets, fmt.Sprintf(`{"repo_id":"acme/r%d","packet_id":"a","text":%q}`, i, strings.Repeat("x", 64<<10)))
 	}
 	send := func(round int) string {
 		body := strings.ReplaceAll(strings.Join(packets, ","), `"a"`, fmt.Sprintf(`"%d"`, round))
