@@ -36,7 +36,7 @@ func (a *repositoryActor) handleBatch(o *repoBatch) {
 		t = &batchHandler{}
 	}
 	*t = batchHandler{actor: a, batch: o, next: o.head, results: t.results[:0], unconfirmed: t.unconfirmed[:0], queued: t.queued[:0]}
-	t.assumeNext = o.count == 1 && relay.manyActors() && a.r.partition.PacketRefusal() == nil
+	t.assumeNext = o.count == 1 && relay.manyActors() && a.r.partition.PacketRefusal() == nil && !a.r.partition.hadFullNamespace()
 	t.packetBytes, t.namespaceKnown = a.r.partition.PacketBytes(namespace.Of(a.r.name))
 	defer t.finish()
 	for t.next != endOfChain {
@@ -147,6 +147,9 @@ func (t *batchHandler) queuePackets() {
 	r, n := t.actor.r, int32(len(t.queued))
 	r.packetsInFlight.Add(n)
 	refusal := r.partition.checkRetentionBytes(t.queued)
+	if refusal == nil {
+		refusal = r.partition.checkDiskLimit(t.queued)
+	}
 	if refusal == nil {
 		refusal = r.partition.queuePackets(t.queued)
 	}

@@ -5,12 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/waystation/waystation/actors/internal/actorstest"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
 func TestFullNamespaceIsARetriableRefusalThatNamesTheLimit(t *testing.T) {
@@ -21,6 +24,21 @@ func TestFullNamespaceIsARetriableRefusalThatNamesTheLimit(t *testing.T) {
 		r := h.publishIn(testNamespace, raw).Refusal
 		testkit.Equal(t, "refusal", []any{r.Code, r.Reason, r.RetryAfter, strings.Contains(r.Message, "--disk-bytes 1.")},
 			[]any{refuse.CodeResourceExhausted, refuse.ReasonNamespaceDisk, time.Second, true})
+	})
+}
+
+func TestRetriesAtTheDiskLimitAreNotWrittenToTheLog(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		h.setNamespace(testNamespace, repository.Limits{DiskBytes: 1000})
+		publish := func(id string, size int, fromWorker bool) PublishResult {
+			raw := testkit.Must(proto.Marshal(&waystationv1.CodePacket{RepoId: "r", PacketId: id, Content: make([]byte, size), FromWorker: fromWorker}))
+			return h.publishIn(testNamespace, raw)
+		}
+		publish("stored", 600, false)
+		first, written := publish("large", 600, false).Refusal, h.proposer.Proposals()
+		testkit.Equal(t, "retry, entries", []any{publish("large", 600, false).Refusal.Message, h.proposer.Proposals()}, []any{first.Message, written})
+		testkit.Equal(t, "a resend, a small packet, a worker's packet",
+			[]any{publish("stored", 600, false).Seq, publish("small", 1, false).Seq, publish("next", 600, true).Seq}, []any{repository.Seq(1), repository.Seq(2), repository.Seq(3)})
 	})
 }
 

@@ -65,7 +65,8 @@ type Partition struct {
 	recent   census.Recent
 	commits  timing.Commits
 
-	packetRefusalFunc atomic.Pointer[func(bytes int) *refuse.Refusal] // see RefusePacketsWhile
+	packetRefusalFunc    atomic.Pointer[func(bytes int) *refuse.Refusal] // see RefusePacketsWhile
+	checksDiskLimitUntil atomic.Int64                                    // on the relay's clock; see checkDiskLimit
 
 	term         atomic.Uint64 // the term in which intake is open, or 0; written under mu
 	waitingBytes atomic.Int64  // of the queued packets when the last entry was filled

@@ -165,6 +165,16 @@ func (m *View) NamespaceUsage(id namespace.ID) NamespaceUsage {
 	return NamespaceUsage{ns.Limits.DiskBytes, ns.StoredBytes(), ns.Usage.Elsewhere, ns.Spare(), m.state.OldestKeptMs[id]}
 }
 
+// ExceedsDiskLimit reports whether Apply would certainly refuse a sender's new packet of this size for its namespace's disk limit.
+func (m *View) ExceedsDiskLimit(repo []byte, bytes int) bool {
+	ns := m.peekLiveNamespace(namespace.Of(repo))
+	if ns == nil || ns.HasRoomFor(bytes, 0) {
+		return false
+	}
+	r, _, err := m.Repo(repo) // a full backlog may evict packets first
+	return err == nil && r.Backlog < ns.Limits.BacklogPackets && r.BacklogBytes+uint64(bytes) <= ns.Limits.BacklogBytes
+}
+
 // NamespaceStoredBytes returns NamespaceUsage.Stored.
 func (m *View) NamespaceStoredBytes(id namespace.ID) uint64 { return m.NamespaceUsage(id).Stored }
 

@@ -1,9 +1,9 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
-from typing import Self, Unpack
+from typing import Any, Self, Unpack
 
 from ._base import BatchPacket
 from ._bulk import Bulk, BulkPacket
@@ -36,12 +36,18 @@ class Client(WorkMethods):
         Temporary failures are retried for `timeout` seconds (default: the client's timeout). After OutcomeUnknownError,
         the packet may have been stored. After any other error, it was not stored.
         """
+        return self._publish(repo, content, options, timeout)
+
+    def _publish(
+        self, repo: str, content: Content, options: Mapping[str, Any], timeout: float | None, upload: float = 0
+    ) -> Receipt:
+        """Wait `upload` more seconds after the timeout, unless a refusal shows that the upload is not the cause."""
         check_may_block()
         packet, limit = self._prepare(repo, content, options), self._limit(timeout)
         packet._seen = True
         try:
             packet._window.admit(packet)
-            if not packet._wait(limit):
+            if not packet._wait(limit) and (not upload or packet._lacks_room() or not packet._wait(upload)):
                 run(self._abandon(packet))
         except BaseException:
             self._abandon_soon(packet)

@@ -95,6 +95,11 @@ class Pending(Entry):
                 return True
         return False
 
+    def _lacks_room(self) -> bool:
+        lane = self._lane  # the IO thread may clear it
+        error = lane.last_error if lane else None
+        return error is not None and error.code == "RESOURCE_EXHAUSTED"
+
     def _wait(self, timeout: float | None) -> bool:
         check_may_block()
         done = threading.Lock()

@@ -1,5 +1,7 @@
 """Tests in which waiting tasks fill the namespace's disk limit."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from celery import chord
 from celery_site import Site, eventually
@@ -84,6 +86,14 @@ def test_a_refused_chord_raises_the_same_error_as_a_refused_task(team, tmp_path)
         with pytest.raises(OperationalError, match="--disk-bytes") as raised:
             chord([site.task("add", 1, 1)], site.task("total")).delay()
         assert isinstance(raised.value, ResourceExhaustedError)
+
+
+def test_a_large_task_is_refused_within_its_timeout(team, tmp_path):
+    """The time that a try allows for a slow upload would add 46 s here."""
+    with Site(team.url, tmp_path, task_publish_retry=False) as site, ThreadPoolExecutor() as pool:
+        fill(team, site)
+        sent = pool.submit(site.task("note", "x" * 6_000_000).apply_async, timeout=5)
+        assert "--disk-bytes" in str(sent.exception(45))
 
 
 def test_chains_go_on_at_the_limit(team, tmp_path):

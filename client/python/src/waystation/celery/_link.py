@@ -99,9 +99,9 @@ class Link:
                     return int(result.receipt.sequence)
                 if is_optional() and is_disk_limit(refusal := error_from_proto(result.error)):
                     raise refusal
-        publish, upload = functools.partial(self.client.publish, repo, content, **options), len(content) / _SLOW_UPLOAD
+        publish = functools.partial(self.client._publish, repo, content, options, upload=len(content) / _SLOW_UPLOAD)
         try:
-            receipt = self._unless_down(lambda seconds: publish(timeout=seconds + upload), timeout)
+            receipt = self._unless_down(publish, timeout)
         except WaystationError as error:
             if is_disk_limit(error):
                 self._writes.open()  # the shortcut reports the next refusal at once
