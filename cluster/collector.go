@@ -94,7 +94,7 @@ func (c *collector) report(err error) {
 		c.obstacle.Store(nil)
 		return
 	}
-	text := err.Error()
+	text := describeObstacle(err)
 	if before := c.obstacle.Swap(&text); (before == nil || *before != text) && !errors.Is(err, errReplicaNotAdded) {
 		c.engine.cfg.Logger.Warn("old files of the log cannot be freed yet", "err", err)
 	}

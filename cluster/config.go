@@ -17,6 +17,8 @@ import (
 // StateStore is the part of the state that the engine uses for truncation and snapshots.
 // *storage.State implements it.
 type StateStore interface {
+	// DiskBytes returns the size of the state on disk.
+	DiskBytes() int64
 	// Flush blocks until everything committed to the state is durable. An error is final: the
 	// process must end.
 	Flush() error

@@ -61,6 +61,8 @@ const (
 	// scrubGraceTimeouts is for how many election timeouts a leader keeps the log for a replica that
 	// lacks the erase. A replica that is only a little behind then needs no snapshot.
 	scrubGraceTimeouts = 2
+	// scarceScrubGrace replaces that time if a snapshot may not fit on the disks. It outlasts a node's restart.
+	scarceScrubGrace = 2 * time.Minute
 	// scrubSpillBytes limits the spill of one round, so that the truncator's other rounds get a turn.
 	scrubSpillBytes = 128 << 20
 )
@@ -94,12 +96,30 @@ func (s *scrubber) loop() {
 			return
 		}
 		e.cfg.Logger.Warn("erased content is still on disk; trying again later", "err", err)
-		s.report(err.Error())
-		if !cadence.Sleep(e.ctx, delay.Next()) {
+		s.report(describeObstacle(err))
+		if !s.pause(delay.Next()) {
 			return
 		}
 		s.wake()
 	}
+}
+
+// pause waits after a failed pass, but only until the room on disk has doubled. It returns false if the engine stops.
+func (s *scrubber) pause(length time.Duration) bool {
+	room := max(s.engine.scrubRoom(), spillOvershootBytes)
+	for ; length > 0 && s.engine.scrubRoom()/2 < room; length -= scrubRetryDelay {
+		if !cadence.Sleep(s.engine.ctx, min(length, scrubRetryDelay)) {
+			return false
+		}
+	}
+	return true
+}
+
+func describeObstacle(err error) string {
+	if errors.Is(err, storage.ErrNoRoom) {
+		return err.Error() + ". Let workers process the backlog, purge it, or enlarge the disk"
+	}
+	return err.Error()
 }
 
 func (s *scrubber) report(activity string) { s.activity.Store(&activity) }
@@ -218,6 +238,9 @@ func (s *scrubber) detachIfNoRoom() (detached []*scrubTarget) {
 func (s *scrubber) truncateLogs(targets []*scrubTarget) ([]*scrubTarget, error) {
 	e := s.engine
 	graceEnd := e.sinceOpen() + scrubGraceTimeouts*e.snapshotSender.electionTimeout()
+	if e.scrubRoom() < e.cfg.Log.DiskBytes()+e.cfg.State.DiskBytes() {
+		graceEnd = e.sinceOpen() + scarceScrubGrace
+	}
 	for {
 		targets = slices.DeleteFunc(targets, func(t *scrubTarget) bool { return t.group != nil && t.group.failure.Load() != nil })
 		waiting := false
@@ -250,6 +273,7 @@ func (s *scrubber) requestTruncation(g *raftGroup, index uint64, patient bool) {
 	}
 	for _, p := range g.status.Load().progress {
 		if patient && p.Replica != g.replica && p.Match < index {
+			s.report("waiting for a replica that is behind, for at most two minutes")
 			return
 		}
 	}

@@ -143,6 +143,28 @@ func TestScrubDoesNotWaitForAnAbsentReplica(t *testing.T) {
 	}
 }
 
+// A replica that misses the truncation needs a snapshot, and so room for a second copy of its backlog.
+func TestScrubOnAScarceDiskKeepsTheLogForAnAbsentReplica(t *testing.T) {
+	t.Parallel()
+	var free atomic.Int64
+	free.Store(1 << 40)
+	space := func(cfg *cluster.Config) { cfg.ScrubBytes = free.Load }
+	c := newErasingCluster(t, space)
+	for range 6 {
+		c.proposeText(strings.Repeat("x", 1<<20))
+	}
+	away := c.close(3)
+	free.Store(5 << 20)
+	index := c.proposeText(eraseStamp)
+	leader, _ := c.leader()
+	c.awaitPending(leader, index, "a replica that is behind")
+	free.Store(1 << 40)
+	c.openErasing(3, away)
+	for n := range 3 {
+		c.awaitScrub(n+1, index)
+	}
+}
+
 func TestScrubWaitsForDiskSpaceAndResumesAfterARestart(t *testing.T) {
 	t.Parallel()
 	var free atomic.Int64

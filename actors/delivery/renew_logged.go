@@ -24,6 +24,8 @@ const (
 	takeoverGrace = 5 * time.Second
 	// takeoverMargin is added to a stored end, because two nodes' log times may differ slightly.
 	takeoverMargin = time.Second
+	// longLeaseGrace is takeoverGrace for a long lease. Its worker gets as much time to reconnect as one with the default lease.
+	longLeaseGrace = 30 * time.Second
 )
 
 // loggedRenewal is the command for one lease in a round. All of the round's requests for that lease share it.
@@ -215,14 +217,14 @@ func (x *loggedRenewal) answer() (expiresMs int64, refusal *refuse.Refusal) {
 }
 
 // inheritedTime returns how long a new leader lets a stored lease run. A long lease gets the rest of its time, plus the length of
-// the longest other lease. That margin covers differences between clocks, and lets the worker reconnect after an outage.
+// the longest other lease. That margin covers differences between clocks, and is the same after any number of elections.
 func (l *openLease) inheritedTime() time.Duration {
 	switch {
 	case l.storedEndMs != 0:
 		return l.inheritedUntil(l.storedEndMs)
 	case l.isLong:
-		leftMs := max(l.renewedMs+int64(l.leaseMs)-l.leader.service.cfg.NowMs(), 0)
-		return min(time.Duration(leftMs+repository.LongLeaseMs)*time.Millisecond, l.length())
+		leftMs := l.renewedMs + int64(l.leaseMs) + repository.LongLeaseMs - l.leader.service.cfg.NowMs()
+		return min(max(time.Duration(leftMs)*time.Millisecond, longLeaseGrace), l.length())
 	}
 	return l.length()
 }

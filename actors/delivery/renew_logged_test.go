@@ -265,9 +265,14 @@ func TestNewLeaderDoesNotRestartALongLease(t *testing.T) {
 	}{
 		"nothing happens":  {func(*deliveryHarness, []Delivery) {}, 30*time.Minute + margin},
 		"another election": {elect, 30*time.Minute + margin},
-		"a split":          {func(d *deliveryHarness, _ []Delivery) { d.split() }, 30*time.Minute + margin},
-		"a renewal":        {func(d *deliveryHarness, held []Delivery) { d.mustRenew(refOf(&held[0])) }, 40*time.Minute + margin},
-		"a settlement":     {func(d *deliveryHarness, held []Delivery) { d.mustFinish(&held[0]) }, 40*time.Minute + margin},
+		"the end passes": {func(d *deliveryHarness, _ []Delivery) {
+			actorstest.Pass(20 * time.Minute)
+			d.reelect("r")
+			actorstest.Pass(11 * time.Minute)
+		}, margin - time.Minute},
+		"a split":      {func(d *deliveryHarness, _ []Delivery) { d.split() }, 30*time.Minute + margin},
+		"a renewal":    {func(d *deliveryHarness, held []Delivery) { d.mustRenew(refOf(&held[0])) }, 40*time.Minute + margin},
+		"a settlement": {func(d *deliveryHarness, held []Delivery) { d.mustFinish(&held[0]) }, 40*time.Minute + margin},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withDelivery(t, func(s *harnessSettings) { s.relay.Partitions = 1 }, func(_ *testing.T, d *deliveryHarness) {

@@ -33,3 +33,14 @@ func (r Room) withhold(due *repository.MaintenanceDue, last expiryKind) {
 		due.Walk = false
 	}
 }
+
+// packetsPerStep limits the dead letters of one command, given the number and size of the partition's packets. A dead letter
+// copies its payload if that is spilled, so a command that ends many large packets would take much disk space and memory.
+func (r Room) packetsPerStep(packets, bytes uint64) uint32 {
+	stepBytes := uint64(32 << 20)
+	if r >= Short {
+		stepBytes = 1 << 20
+	}
+	average := max(bytes/max(packets, 1), 1)
+	return uint32(max(stepBytes/average, 1))
+}

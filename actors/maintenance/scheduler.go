@@ -134,6 +134,8 @@ type dueWork struct {
 	idle      []repository.GroupID // to be made dormant
 	unindexed []repository.GroupID // their lanes must be added to the ready index
 	walk      *repository.WalkStep // nil: none
+	// packets limits the commands that can make dead letters: see Room.packetsPerStep.
+	packets uint32
 }
 
 func (s *Scheduler) findWork(now time.Duration) (work dueWork, err error) {
@@ -157,6 +159,7 @@ func (s *Scheduler) findWork(now time.Duration) (work dueWork, err error) {
 		work.unindexed = m.PendingBackfills()
 		work.due, err = m.MaintenanceDue(s.cfg.NowMs())
 		room.withhold(&work.due, s.lastExpiry)
+		work.packets = room.packetsPerStep(m.Retained())
 		if err == nil && work.due.Walk {
 			work.walk, err = m.PlanWalk(s.walked, s.cfg.Limit.Current(s.cfg.MaxItems))
 		}
@@ -191,15 +194,19 @@ func (s *Scheduler) propose(work dueWork) {
 // command proposes the work. It may run on any goroutine.
 func (s *Scheduler) command(work dueWork, readErr error) {
 	limit := s.cfg.Limit.Current(s.cfg.MaxItems)
+	packets := limit
+	if work.due.Expire || work.due.Sweep || work.due.Park {
+		packets = min(limit, work.packets)
+	}
 	add := func(e *repository.EntryBuilder) {
 		if work.walk != nil {
 			_ = s.partition.View(func(m *repository.View) error { work.walk.DropErased(m); return nil })
 		}
-		work.addTo(e, limit)
+		work.addTo(e, limit, packets)
 	}
 	s.partition.Command(add, func(res *repository.Results, err error) {
-		more := err == nil && res.WorkDone >= int(limit)
-		if more {
+		more := err == nil && res.WorkDone >= int(packets)
+		if err == nil && res.WorkDone >= int(limit) {
 			s.cfg.Limit.Observe(limit, res.TookNs, s.cfg.MaxItems)
 		}
 		x := outcome{more: more || err == nil && (len(work.unindexed) > 1 || work.walk != nil || work.due.DropKept && res.WorkDone > 0), err: readErr}
@@ -211,7 +218,7 @@ func (s *Scheduler) command(work dueWork, readErr error) {
 	})
 }
 
-func (w dueWork) addTo(e *repository.EntryBuilder, limit uint32) {
+func (w dueWork) addTo(e *repository.EntryBuilder, limit, packets uint32) {
 	for _, id := range w.idle {
 		e.AddDormant(id)
 	}
@@ -225,16 +232,16 @@ func (w dueWork) addTo(e *repository.EntryBuilder, limit uint32) {
 		e.AddDropKept(w.due.KeptIn, limit)
 	}
 	if w.due.Park {
-		e.AddPark(limit)
+		e.AddPark(packets)
 	}
 	if w.due.Remove {
 		e.AddRemove(limit)
 	}
 	if w.due.Expire {
-		e.AddExpire(limit)
+		e.AddExpire(packets)
 	}
 	if w.due.Sweep {
-		e.AddSweep(limit)
+		e.AddSweep(packets)
 	}
 	if w.due.Housekeep {
 		e.AddHousekeep(limit)

@@ -137,6 +137,20 @@ func TestFullCommandIsFollowedAtOnce(t *testing.T) {
 	}
 }
 
+func TestLargePacketsExpireInSmallSteps(t *testing.T) {
+	for room, limit := range map[Room]uint32{Ample: 16, Short: 1} {
+		p := newTestPartition()
+		p.addGroup(1, 0)
+		p.publish(repository.PublishPacket{Raw: make([]byte, 2<<20), TTLMs: 1})
+		s := NewScheduler(Config{Interval: 10, MaxItems: 100, Limit: &ItemLimit{}, DormantAfter: 45, NowMs: func() int64 { return 2000 }, Room: func() Room { return room }}, p, p, 105)
+		testkit.Must(s.Run(110, 999))
+		p.done(&repository.Results{WorkDone: int(limit)}, nil)
+		testkit.Must(s.Run(111, 999))
+		step := encode(func(e *repository.EntryBuilder) { e.AddExpire(limit) })
+		testkit.Equal(t, "commands", p.proposed, [][]byte{step, step})
+	}
+}
+
 func TestFailedCheckIsReportedAndRepeated(t *testing.T) {
 	p := newTestPartition()
 	p.addGroup(1, 0)
@@ -199,7 +213,7 @@ func TestAllDueWorkSharesOneEntry(t *testing.T) {
 		due:  repository.MaintenanceDue{Park: true, Remove: true, Expire: true, Sweep: true, Housekeep: true},
 		idle: []repository.GroupID{1, 2}, unindexed: []repository.GroupID{3, 4},
 	}
-	testkit.Equal(t, "entry", encode(func(e *repository.EntryBuilder) { work.addTo(e, 7) }), encode(func(e *repository.EntryBuilder) {
+	testkit.Equal(t, "entry", encode(func(e *repository.EntryBuilder) { work.addTo(e, 7, 7) }), encode(func(e *repository.EntryBuilder) {
 		e.AddDormant(1)
 		e.AddDormant(2)
 		e.AddBackfill(3, 7)

@@ -87,7 +87,7 @@ func (a *admissionControl) refusalFor(g storage.RaftGroupID) func(bytes int) *re
 }
 
 // allowance returns how many bytes this node may accept until the next update, for a partition with these voters. Each voter may lead
-// as much, and its report may be two updates old. Together they then use at most a quarter of the reserve on a majority of the voters.
+// as much, and its report may be two updates old. Together they then use little of the reserve on a majority of the voters.
 func (a *admissionControl) allowance(voters []identity.NodeID) int64 {
 	var known []int64
 	for _, n := range voters {
@@ -100,7 +100,7 @@ func (a *admissionControl) allowance(voters []identity.NodeID) int64 {
 		return math.MaxInt64
 	}
 	slices.Sort(known)
-	return (known[len(known)-majority] + a.reserve/4) / int64(2*len(voters))
+	return (known[len(known)-majority] + a.reserve/16) / int64(2*len(voters))
 }
 
 // votersLowOnDisk returns the names of a raft group's voters that are below their disk reserve.
@@ -161,7 +161,26 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	n.disk.reclaimSpace = func() { n.engine.ReclaimSpace(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })
 	n.tasks.Go(func() { n.disk.watch(ctx) })
-	n.tasks.Go(func() { cadence.Repeat(ctx, admissionInterval, nil, n.admission.update) })
+	n.tasks.Go(func() {
+		cadence.Repeat(ctx, admissionInterval, nil, func() { n.admission.update(); n.measureCopyBytes() })
+	})
+}
+
+// maxCopyBytes is about what dead letters can copy until the nodes' reports show it.
+const maxCopyBytes = 1 << 30
+
+// measureCopyBytes estimates how much space dead letters could take at once, by copying spilled payloads. The other replicas
+// are assumed to have spilled as much, as they do for an erase.
+func (n *node) measureCopyBytes() {
+	var spilled int64
+	if n.disk.headroom() < scarceHeadroomBytes {
+		for _, p := range n.relay.Partitions() {
+			used, _ := n.stores.state.EstimateDiskUsage(repository.SpillRange(p.ID())) // it fails only when the node stops
+			waiting := repository.Read(p, func(m *repository.View) uint64 { _, bytes := m.Retained(); return bytes })
+			spilled += min(used, int64(waiting))
+		}
+	}
+	n.copyBytes.Store(min(spilled, maxCopyBytes))
 }
 
 // leaderlessDiskRefusal implements route.Config.DiskRefusal. Voters below the hard reserve acknowledge nothing, so a partition
@@ -176,12 +195,13 @@ func (n *node) leaderlessDiskRefusal(p repository.PartitionID) *refuse.Refusal {
 }
 
 // maintenanceRoom implements delivery.Config.Room. Room is short with less than three quarters of the reserve free, and exhausted
-// with less than a third. That leaves a margin above the hard reserve for the writes that are still in memory.
+// with less than a third. That leaves a margin above the hard reserve for the writes that are still in memory. Room is also short
+// if the spilled payloads would not fit again, because their dead letters copy them.
 func (n *node) maintenanceRoom(p repository.PartitionID) maintenance.Room {
 	switch voters, reserve := n.votersOf(meta.RaftGroupOf(p)), n.disk.reserve; {
 	case majorityLacksDisk(voters, n.headroom, reserve/3-reserve):
 		return maintenance.Exhausted
-	case majorityLacksDisk(voters, n.headroom, -reserve/4):
+	case majorityLacksDisk(voters, n.headroom, n.copyBytes.Load()-reserve/4):
 		return maintenance.Short
 	}
 	return maintenance.Ample

@@ -63,17 +63,17 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	if lines, last := n.logOutput.Dropped(); time.Since(last) < 10*time.Minute {
 		add(overview.LogDropped, "", "the node has dropped %d lines, because nothing reads its standard error, or that is too slow", lines)
 	}
-	if free, reserve := n.disk.free.Load(), n.disk.reserve; free >= 0 && free < 2*reserve {
+	if free, reserve := n.disk.free.Load(), n.disk.reserve; free >= 0 && free < max(2*reserve, reserve*3/4+n.copyBytes.Load()) {
 		kind := overview.DiskFilling
 		if free < reserve {
 			kind = overview.DiskFull
 		}
 		waits := ""
-		if free < reserve*3/4 {
+		if free < reserve*3/4+n.copyBytes.Load() {
 			waits = ". With so little space, expiry waits, and so do the repositories whose next packet has expired. Purge such a group before you discard its dead letters: see docs/operate/disk.md"
 		}
 		if free < reserve/3 {
-			waits += ". Purges, seeks and erases wait too: delete the file BALLAST in the data folder, and they continue"
+			waits += ". Purges, seeks and erases wait too: stop the senders, and delete the file BALLAST in the data folder. If that is not enough, enlarge the disk"
 		}
 		add(kind, shell.InNamespace("group list", namespace.Flag(n.largestNamespace())), "%d MiB are free. A partition refuses packets when most of its nodes have less free space than their --disk-reserve. This node's reserve is %d MiB%s", free/mib, reserve/mib, waits)
 	}

@@ -55,6 +55,7 @@ type node struct {
 	disk          *diskMonitor
 	admission     *admissionControl
 	reclaimer     atomic.Pointer[spillReclaimer] // nil until the disk tasks run
+	copyBytes     atomic.Int64                   // see measureCopyBytes
 	startedEngine atomic.Pointer[cluster.Engine] // for callbacks of the stores, which are opened before the engine
 	changed       chan struct{}                  // wakes reconcileLoop after a change of leadership or of meta
 	targetLevel   uint32                         // feature level of a new cluster, and after an upgrade

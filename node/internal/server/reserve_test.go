@@ -107,6 +107,34 @@ func TestExpiredBacklogIsNotCopied(t *testing.T) {
 	}
 }
 
+// An erase copies the backlog to the state. Its dead letters would copy it again.
+func TestExpiryWaitsUntilACopiedBacklogFitsAgain(t *testing.T) {
+	t.Parallel()
+	const packets, size = 24, 1 << 20
+	var disk setDisk
+	n := disk.start(t)
+	n.must("POST /v1/groups", `{"name":"ci"}`, nil)
+	for range packets {
+		content := make([]byte, size)
+		rand.Read(content) // the state compresses its tables
+		n.publish("acme/api", string(content))
+	}
+	n.publish("acme/other", "secret", "Waystation-Packet-Id", "p")
+	if code, out := n.eraseCommand("acme/other", "p", "--wait", "3m"); code != 0 {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
+	disk.shrinkTo(n, setReserve)
+	disk.letWork(t)
+	n.must("POST /v1/groups/ci", `{"time_to_live":"1s"}`, nil)
+	n.awaitNoRoom()
+	disk.letWork(t)
+	if dead := n.deadLettersOfCI(); dead > 2 {
+		t.Errorf("%d dead letters", dead)
+	}
+	disk.shrinkTo(n, ampleFree)
+	await(t, "all dead letters", func() bool { return n.deadLettersOfCI() == packets })
+}
+
 // Neither the leader's expiry nor a worker's grants use up the reserve for dead letters. Both continue once there is room.
 func TestDeadLettersWaitForRoom(t *testing.T) {
 	t.Parallel()
