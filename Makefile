@@ -47,7 +47,12 @@ test: ## Test the core and the Go client with the README's command; needs only G
 	$(shell grep '^go test ' README.md)
 
 race: ## Test the concurrent packages with the race detector; PART=CORE, CLIENT or NODE selects some
-	go test -race -vet=off -parallel 3 -short -timeout 15m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -v /actors/repository)
+	go test -race -vet=off -parallel 3 -short -timeout 30m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -v /actors/repository)
+
+# The race detector slows simulated time down 25 times. So this leaves out the tests of limits, and the loops over every fault.
+.PHONY: race-quick
+race-quick: ## Test the core with the race detector, without its slowest tests
+	$(MAKE) race PART=CORE WHOLE='Limit|Tenant|Rate|Share|Budget|Cost|Urgent|Starves|Conformance|EveryWriteFails|PowerLoss|NodesAreBounded|MoreGroups|^TestCrashDuring'
 
 .PHONY: long-tests
 long-tests: ## Run the crash and random tests of storage, the mover, delivery and the simulator with more seeds than go test does
