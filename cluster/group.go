@@ -64,7 +64,8 @@ type raftGroup struct {
 	applied         atomic.Uint64
 	applyTimer      applyTimer
 	truncateTo      atomic.Uint64 // the log is, or is about to be, truncated up to this index
-	scrubTo         atomic.Uint64 // a scrub needs the log truncated up to this index, whatever other replicas need
+	scrubTo         atomic.Uint64 // a scrub needs the log truncated up to this index
+	scrubFloor      atomic.Uint64 // the same, once the scrub no longer waits for other replicas
 	spilledTo       atomic.Uint64 // how far the spills since the start have come
 	hasDetached     atomic.Bool   // the state may have detached entries; implies that sm is a Detacher
 	status          atomic.Pointer[publishedStatus]

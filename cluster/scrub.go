@@ -58,7 +58,7 @@ const (
 	scrubPollInterval = 50 * time.Millisecond
 	// collectPollInterval is the time between two checks whether the collector has freed all old files.
 	collectPollInterval = 250 * time.Millisecond
-	// scrubGraceTimeouts is for how many election timeouts a leader keeps the log for a replica that
+	// scrubGraceTimeouts is for how many election timeouts the log is kept for a replica that
 	// lacks the erase. A replica that is only a little behind then needs no snapshot.
 	scrubGraceTimeouts = 2
 	// scarceScrubGrace replaces that time if a snapshot may not fit on the disks. It outlasts a node's restart.
@@ -137,10 +137,11 @@ func (s *scrubber) runPass(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err = s.truncateLogs(s.detachIfNoRoom()); err != nil {
+	graceEnd := e.sinceOpen() + s.grace()
+	if _, err = s.truncateLogs(s.detachIfNoRoom(), graceEnd); err != nil {
 		return err
 	}
-	if targets, err = s.truncateLogs(targets); err != nil {
+	if targets, err = s.truncateLogs(targets, graceEnd); err != nil {
 		return err
 	}
 	s.report("rewriting the log")
@@ -154,6 +155,15 @@ func (s *scrubber) runPass(ctx context.Context) error {
 		e.cfg.Logger.Info("erased content removed from disk", "group", t.id, "replica", t.done.replica, "took", time.Since(begin).Round(time.Millisecond))
 	}
 	return nil
+}
+
+// grace returns for how long a pass keeps the logs for replicas that are behind.
+func (s *scrubber) grace() time.Duration {
+	e := s.engine
+	if e.scrubRoom() < e.cfg.Log.DiskBytes()+e.cfg.State.DiskBytes() {
+		return scarceScrubGrace
+	}
+	return scrubGraceTimeouts * e.snapshotSender.electionTimeout()
 }
 
 // runningTargets lists the running replicas whose last erase is not scrubbed.
@@ -235,12 +245,8 @@ func (s *scrubber) detachIfNoRoom() (detached []*scrubTarget) {
 
 // truncateLogs blocks until the targets' logs are truncated through their erases. It returns the
 // targets without those whose replicas have stopped meanwhile.
-func (s *scrubber) truncateLogs(targets []*scrubTarget) ([]*scrubTarget, error) {
+func (s *scrubber) truncateLogs(targets []*scrubTarget, graceEnd time.Duration) ([]*scrubTarget, error) {
 	e := s.engine
-	graceEnd := e.sinceOpen() + scrubGraceTimeouts*e.snapshotSender.electionTimeout()
-	if e.scrubRoom() < e.cfg.Log.DiskBytes()+e.cfg.State.DiskBytes() {
-		graceEnd = e.sinceOpen() + scarceScrubGrace
-	}
 	for {
 		targets = slices.DeleteFunc(targets, func(t *scrubTarget) bool { return t.group != nil && t.group.failure.Load() != nil })
 		waiting := false
@@ -266,18 +272,16 @@ func (s *scrubber) requestTruncation(g *raftGroup, index uint64, patient bool) {
 	switch {
 	case g.logPinned.Load():
 		s.report("waiting for a snapshot to be sent")
+	case patient && g.truncateTo.Load() >= index:
+		s.report("waiting for a replica that is behind, for at most two minutes")
 	case s.engine.scrubRoom() < spillOvershootBytes:
 		s.report("waiting for free disk space")
 	default:
 		s.report("copying the waiting packets out of the log")
 	}
-	for _, p := range g.status.Load().progress {
-		if patient && p.Replica != g.replica && p.Match < index {
-			s.report("waiting for a replica that is behind, for at most two minutes")
-			return
-		}
+	if g.scrubTo.Store(index); !patient {
+		g.scrubFloor.Store(index)
 	}
-	g.scrubTo.Store(index)
 	if upTo := g.truncateTo.Load(); upTo >= index {
 		t.truncate(g, upTo)
 	} else {

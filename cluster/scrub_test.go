@@ -156,8 +156,8 @@ func TestScrubOnAScarceDiskKeepsTheLogForAnAbsentReplica(t *testing.T) {
 	away := c.close(3)
 	free.Store(5 << 20)
 	index := c.proposeText(eraseStamp)
-	leader, _ := c.leader()
-	c.awaitPending(leader, index, "a replica that is behind")
+	c.awaitPending(1, index, "a replica that is behind")
+	c.awaitPending(2, index, "a replica that is behind") // one of the two is a follower, and may lead next
 	free.Store(1 << 40)
 	c.openErasing(3, away)
 	for n := range 3 {

@@ -91,7 +91,7 @@ func (t *truncator) truncate(g *raftGroup, upTo uint64) {
 	if hold := t.holdLimit(g); t.heldBytes(g) > hold {
 		floor = g.sizes.floor(hold)
 	}
-	floor = max(floor, g.scrubTo.Load(), g.giveUpOnStuckReplicas())
+	floor = max(floor, g.scrubFloor.Load(), g.giveUpOnStuckReplicas())
 	g.post(func(in *groupInput) {
 		in.truncateTo, in.truncateFloor = max(in.truncateTo, upTo), max(in.truncateFloor, floor)
 	})

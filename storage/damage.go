@@ -216,6 +216,9 @@ func openTable(fs FS, path string) (objstorage.Readable, error) {
 }
 
 func (w *damageWatcher) report(g RaftGroupID, t suspectTable) {
+	if w.faults.Get() != nil { // a table that was written since the fault is incomplete, but the next start ignores it
+		return
+	}
 	w.mu.Lock()
 	again := w.reportedGroups[g]
 	w.reportedGroups[g], w.attributedTables[t.path] = true, true

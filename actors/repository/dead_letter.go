@@ -203,8 +203,7 @@ func (m *Machine) dropPayloadRef(ref *Ref, owner byte, g GroupID, repo string, s
 	m.countDeadBytes(repo, -int64(ref.Size()))
 	m.eff.delete(m.state.Keys.Payload(ref, owner, g, repo, seq))
 	if ref.Index <= m.state.Spilled && !m.hasPayloadRef(ref) {
-		m.state.Released.Add(ref.Index)
-		m.eff.delete(m.state.Keys.Spill(ref.Index, ref.Offset, record.SpillSingle))
+		m.dropSeparateSpill(ref)
 	}
 }
 

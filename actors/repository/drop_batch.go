@@ -79,7 +79,7 @@ func (m *Machine) dropFromRun(r *state.Repo, priority Priority, seqs []Seq) (n i
 		m.storeRun(r, priority, &rest)
 		m.rewrittenPackets += len(rest.Packets)
 	} else {
-		m.dropSpill(x.Index, x.Base)
+		m.dropSpill(x)
 	}
 	m.subtractRetained(r, priority, dropped)
 	if wasFirst {

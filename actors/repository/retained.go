@@ -156,7 +156,7 @@ func (m *Machine) storeRun(r *state.Repo, priority Priority, x *record.Run) {
 
 func (m *Machine) dropRun(r *state.Repo, priority Priority, x *record.Run) {
 	m.removeRun(r, priority, x)
-	m.dropSpill(x.Index, x.Base)
+	m.dropSpill(x)
 }
 
 // removeRun deletes a run, inline or not. The caller must touch the repository.

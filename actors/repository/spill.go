@@ -71,12 +71,50 @@ func (w *spillWriter) copy(x state.SpillRange) (err error) {
 	return nil
 }
 
-// dropSpill deletes a run's spilled payload, if it is spilled.
-func (m *Machine) dropSpill(index uint64, base uint32) {
-	if index > m.state.Spilled {
+// dropSpill deletes a run's spilled payloads, if it is spilled. A record that is on loan stays, as it does after a read error.
+func (m *Machine) dropSpill(x *record.Run) {
+	if x.Index > m.state.Spilled {
 		return
 	}
-	m.state.Released.Add(index)
+	m.state.Released.Add(x.Index)
+	for i := range x.Packets {
+		p := &x.Packets[i]
+		loan, ok, err := m.loadSpillLoan(x.Index, p.Offset, p.Length)
+		if ok {
+			loan.RunIsGone = true
+			m.storeSpillLoan(x.Index, p.Offset, loan)
+		}
+		if ok || err != nil {
+			return
+		}
+	}
+	m.deleteSpilledRun(x.Index, x.Base)
+}
+
+// dropSeparateSpill undoes spillSeparately.
+func (m *Machine) dropSeparateSpill(ref *Ref) {
+	if loan, ok, _ := m.loadSpillLoan(ref.Index, ref.Offset, ref.Length); ok && loan.RunIsGone { // after a read error the record stays
+		m.deleteSpilledRun(ref.Index, loan.Base)
+	}
+	m.state.Released.Add(ref.Index)
+	m.eff.delete(m.state.Keys.Spill(ref.Index, ref.Offset, record.SpillSingle))
+}
+
+func (m *Machine) loadSpillLoan(index uint64, offset, length uint32) (loan record.SpillLoan, ok bool, err error) {
+	if length < record.MinLoanBytes {
+		return loan, false, nil
+	}
+	v, _, err := m.state.Get(m.state.Keys.Spill(index, offset, record.SpillSingle))
+	loan, ok = record.SpillLoanIn(v, length)
+	return loan, ok, err
+}
+
+func (m *Machine) storeSpillLoan(index uint64, offset uint32, loan record.SpillLoan) {
+	m.vbuf = loan.Append(m.vbuf[:0])
+	m.eff.set(m.state.Keys.Spill(index, offset, record.SpillSingle), m.vbuf)
+}
+
+func (m *Machine) deleteSpilledRun(index uint64, base uint32) {
 	m.eff.delete(m.state.Keys.Spill(index, base, record.SpillRun))
 	if x := &m.state.LastSpilledRun; x.Index == index && x.Base == base {
 		*x = state.SpilledRun{}
@@ -84,15 +122,22 @@ func (m *Machine) dropSpill(index uint64, base uint32) {
 }
 
 // spillSeparately gives a new dead letter its own copy of the payload if its run is already
-// spilled, because the run's copy is deleted with the run. It ignores an unreadable payload: a
+// spilled, because the run's copy is deleted with the run. A large payload is lent instead: see record.SpillLoan. It ignores an unreadable payload: a
 // later read of the dead letter reports the error.
 func (m *Machine) spillSeparately(ref Ref) {
 	if ref.Index > m.state.Spilled {
 		return
 	}
+	if _, isLent, _ := m.loadSpillLoan(ref.Index, ref.Offset, ref.Length); isLent {
+		return
+	}
 	spilled, err := m.state.SpilledRecord(ref)
 	data, ok := record.PayloadIn(spilled, ref)
 	if err != nil || !ok {
+		return
+	}
+	if ref.Length >= record.MinLoanBytes && record.HoldsOnly(spilled, ref) && m.state.LevelProgress() {
+		m.storeSpillLoan(ref.Index, ref.Offset, record.SpillLoan{Base: ref.Base})
 		return
 	}
 	m.vbuf = record.AppendSpill(m.vbuf[:0], ref.Offset, data)

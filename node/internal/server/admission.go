@@ -176,11 +176,19 @@ func (n *node) measureCopyBytes() {
 	if n.disk.headroom() < scarceHeadroomBytes {
 		for _, p := range n.relay.Partitions() {
 			used, _ := n.stores.state.EstimateDiskUsage(repository.SpillRange(p.ID())) // it fails only when the node stops
-			waiting := repository.Read(p, func(m *repository.View) uint64 { _, bytes := m.Retained(); return bytes })
-			spilled += min(used, int64(waiting))
+			spilled += min(used, repository.Read(p, bytesOfSmallPackets))
 		}
 	}
 	n.copyBytes.Store(min(spilled, maxCopyBytes))
+}
+
+// bytesOfSmallPackets returns the size of a partition's packets, or 0 if their average fills an entry. The dead letters of such
+// packets copy nothing.
+func bytesOfSmallPackets(m *repository.View) int64 {
+	if packets, bytes := m.Retained(); bytes < packets*512*kib {
+		return int64(bytes)
+	}
+	return 0
 }
 
 // leaderlessDiskRefusal implements route.Config.DiskRefusal. Voters below the hard reserve acknowledge nothing, so a partition

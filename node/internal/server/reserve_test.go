@@ -110,7 +110,7 @@ func TestExpiredBacklogIsNotCopied(t *testing.T) {
 // An erase copies the backlog to the state. Its dead letters would copy it again.
 func TestExpiryWaitsUntilACopiedBacklogFitsAgain(t *testing.T) {
 	t.Parallel()
-	const packets, size = 24, 1 << 20
+	const packets, size = 96, 256 << 10
 	var disk setDisk
 	n := disk.start(t)
 	n.must("POST /v1/groups", `{"name":"ci"}`, nil)
@@ -128,7 +128,7 @@ func TestExpiryWaitsUntilACopiedBacklogFitsAgain(t *testing.T) {
 	n.must("POST /v1/groups/ci", `{"time_to_live":"1s"}`, nil)
 	n.awaitNoRoom()
 	disk.letWork(t)
-	if dead := n.deadLettersOfCI(); dead > 2 {
+	if dead := n.deadLettersOfCI(); dead > 8 {
 		t.Errorf("%d dead letters", dead)
 	}
 	disk.shrinkTo(n, ampleFree)
