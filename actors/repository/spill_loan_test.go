@@ -43,3 +43,14 @@ func TestDeadLetterOfALargeSpilledPacketCopiesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestSplitCopiesALentPayload(t *testing.T) {
+	content, repo := strings.Repeat("x", 64<<10), repoIn(upperHalf, "acme/")
+	c := newClusterAt(t, LevelProgress, nil)
+	c.do(publishOf(repo, packet(content)))
+	ref := testkit.Must(c.first().Packets([]byte(repo), 0, 1, nil))[0].Ref
+	c.spillAll(c.replicas[0])
+	c.fail(1, repo)
+	child := prepareSplit(c, 0).check()[upperHalf]
+	testkit.Equal(t, "the child has the payload", c.payload(child, ref) == content, true)
+}
