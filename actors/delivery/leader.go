@@ -30,8 +30,9 @@ type partitionLeader struct {
 	wakeup    chan struct{}
 	itemLimit maintenance.ItemLimit
 
-	walkStarted atomic.Bool // see Service.WalkStarted
-	outOfRoom   atomic.Bool // a window may be out of room
+	walkStarted     atomic.Bool   // see Service.WalkStarted
+	outOfRoom       atomic.Bool   // a window may be out of room
+	grantsResumedAt time.Duration // see resumeGrantsIfRoom; used only by the goroutine of the term
 
 	pageBuf       []repository.LaneEvent // scratch space of run, like windowBuf and readyGroupBuf
 	windowBuf     []*readyWindow

@@ -39,7 +39,7 @@ func (pl *partitionLeader) lacksRoomFor(f *diagnosis.Facts) (expired bool) {
 	if f.Lane.AwaitsWalk {
 		return room == maintenance.Exhausted
 	}
-	if room == maintenance.Ample || room == maintenance.Short && f.Group.OnExpiry == repository.ExpiryDelete {
+	if room < maintenance.Short || room == maintenance.Short && f.Group.OnExpiry == repository.ExpiryDelete {
 		return false
 	}
 	_ = pl.partition.View(func(m *repository.View) (err error) { // the lane was just read, so an error has been reported
@@ -49,11 +49,17 @@ func (pl *partitionLeader) lacksRoomFor(f *diagnosis.Facts) (expired bool) {
 	return expired
 }
 
-// resumeGrantsIfRoom brings the skipped lanes back once there is room.
+// resumeGrantsIfRoom brings the skipped lanes back once there is room. While room is tight, it does so once in each interval
+// of maintenance, so that grants make dead letters no faster than the scheduler does.
 func (pl *partitionLeader) resumeGrantsIfRoom() {
-	if !pl.outOfRoom.Load() || pl.room() != maintenance.Ample {
+	if !pl.outOfRoom.Load() {
 		return
 	}
+	room, now := pl.room(), pl.service.mono()
+	if room >= maintenance.Short || room == maintenance.Tight && now-pl.grantsResumedAt < pl.service.cfg.MaintainEvery {
+		return
+	}
+	pl.grantsResumedAt = now
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	pl.outOfRoom.Store(false)

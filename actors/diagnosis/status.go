@@ -51,7 +51,7 @@ func (f *Facts) primaryStatus() Status {
 	case f.NoRoom:
 		return Status{
 			Reason: NoRoom, Remedy: "findings", SinceMs: next.AcceptedMs,
-			Text: fmt.Sprintf("packet %d has expired, and its expiry waits for free disk space: let workers empty other repositories, purge the group, or lift the group's time to live (docs/operate/disk.md)", next.Seq),
+			Text: fmt.Sprintf("packet %d has expired, and its expiry waits for free disk space: let workers empty other repositories, purge the group, or lift the group's time to live if it has one (docs/operate/disk.md)", next.Seq),
 		}
 	case l.AwaitsWalk:
 		return Status{Reason: Moving, Text: "the group's start, seek or purge has not reached this repository yet"}

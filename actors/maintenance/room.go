@@ -10,6 +10,8 @@ type Room uint8
 const (
 	// Ample allows all maintenance.
 	Ample Room = iota
+	// Tight limits expiry to one small step for each tick, because its dead letters may copy more spilled payloads than fit.
+	Tight
 	// Short stops expiry and retention if they make dead letters. A dead letter keeps its payload, so it only takes space.
 	Short
 	// Exhausted also stops walks, and expiry without dead letters. They free space, but first record each packet as skipped.
@@ -38,7 +40,7 @@ func (r Room) withhold(due *repository.MaintenanceDue, last expiryKind) {
 // copies its payload if that is spilled, so a command that ends many large packets would take much disk space and memory.
 func (r Room) packetsPerStep(packets, bytes uint64) uint32 {
 	stepBytes := uint64(32 << 20)
-	if r >= Short {
+	if r >= Tight {
 		stepBytes = 1 << 20
 	}
 	average := max(bytes/max(packets, 1), 1)

@@ -136,6 +136,7 @@ type dueWork struct {
 	walk      *repository.WalkStep // nil: none
 	// packets limits the commands that can make dead letters: see Room.packetsPerStep.
 	packets uint32
+	paced   bool // a step that has made dead letters is not followed at once
 }
 
 func (s *Scheduler) findWork(now time.Duration) (work dueWork, err error) {
@@ -159,7 +160,7 @@ func (s *Scheduler) findWork(now time.Duration) (work dueWork, err error) {
 		work.unindexed = m.PendingBackfills()
 		work.due, err = m.MaintenanceDue(s.cfg.NowMs())
 		room.withhold(&work.due, s.lastExpiry)
-		work.packets = room.packetsPerStep(m.Retained())
+		work.packets, work.paced = room.packetsPerStep(m.Retained()), room == Tight
 		if err == nil && work.due.Walk {
 			work.walk, err = m.PlanWalk(s.walked, s.cfg.Limit.Current(s.cfg.MaxItems))
 		}
@@ -205,7 +206,7 @@ func (s *Scheduler) command(work dueWork, readErr error) {
 		work.addTo(e, limit, packets)
 	}
 	s.partition.Command(add, func(res *repository.Results, err error) {
-		more := err == nil && res.WorkDone >= int(packets)
+		more := err == nil && res.WorkDone >= int(packets) && (!work.paced || len(res.NewDeadLetters) == 0)
 		if err == nil && res.WorkDone >= int(limit) {
 			s.cfg.Limit.Observe(limit, res.TookNs, s.cfg.MaxItems)
 		}

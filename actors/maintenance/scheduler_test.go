@@ -151,6 +151,19 @@ func TestLargePacketsExpireInSmallSteps(t *testing.T) {
 	}
 }
 
+func TestDeadLettersArePacedWhileRoomIsTight(t *testing.T) {
+	p := newTestPartition()
+	p.addGroup(1, 0)
+	p.publish(repository.PublishPacket{Raw: make([]byte, 2<<20), TTLMs: 1})
+	s := NewScheduler(Config{Interval: 10, MaxItems: 100, Limit: &ItemLimit{}, DormantAfter: 45, NowMs: func() int64 { return 2000 }, Room: func() Room { return Tight }}, p, p, 105)
+	testkit.Must(s.Run(110, 999))
+	p.done(&repository.Results{WorkDone: 1, NewDeadLetters: []repository.DeadLetterCount{{Group: 1, Count: 1}}}, nil)
+	testkit.Must(s.Run(111, 999))
+	testkit.Equal(t, "commands before the next tick", len(p.proposed), 1)
+	testkit.Must(s.Run(120, 999))
+	testkit.Equal(t, "commands at the next tick", len(p.proposed), 2)
+}
+
 func TestFailedCheckIsReportedAndRepeated(t *testing.T) {
 	p := newTestPartition()
 	p.addGroup(1, 0)

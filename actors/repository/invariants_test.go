@@ -252,8 +252,8 @@ func (c *stateRecount) refers(ref *Ref, of byte, g GroupID, repo string, seq []b
 	c.note(record.TablePayload|0x80, indexTarget{rest: string(k[3:])})
 	c.note(record.TableSpill|0x80, spilled(ref.Index, ref.Offset, record.SpillSingle))
 	v, _, _ := c.m.state.Get(c.m.state.Keys.Spill(ref.Index, ref.Offset, record.SpillSingle))
-	if loan, ok := record.SpillLoanIn(v, ref.Length); ok && loan.RunIsGone {
-		c.note(record.TableSpill|0x80, spilled(ref.Index, loan.Base, record.SpillRun))
+	if shared, ok := record.SharedSpillIn(v, ref.Length); ok && shared.RunIsGone {
+		c.note(record.TableSpill|0x80, spilled(ref.Index, shared.Base, record.SpillRun))
 	}
 }
 

@@ -71,7 +71,7 @@ func (w *spillWriter) copy(x state.SpillRange) (err error) {
 	return nil
 }
 
-// dropSpill deletes a run's spilled payloads, if it is spilled. A record that is on loan stays, as it does after a read error.
+// dropSpill deletes a run's spilled payloads, if it is spilled. A record that a dead letter shares stays, as it does after a read error.
 func (m *Machine) dropSpill(x *record.Run) {
 	if x.Index > m.state.Spilled {
 		return
@@ -79,10 +79,10 @@ func (m *Machine) dropSpill(x *record.Run) {
 	m.state.Released.Add(x.Index)
 	for i := range x.Packets {
 		p := &x.Packets[i]
-		loan, ok, err := m.loadSpillLoan(x.Index, p.Offset, p.Length)
+		shared, ok, err := m.loadSharedSpill(x.Index, p.Offset, p.Length)
 		if ok {
-			loan.RunIsGone = true
-			m.storeSpillLoan(x.Index, p.Offset, loan)
+			shared.RunIsGone = true
+			m.storeSharedSpill(x.Index, p.Offset, shared)
 		}
 		if ok || err != nil {
 			return
@@ -93,24 +93,24 @@ func (m *Machine) dropSpill(x *record.Run) {
 
 // dropSeparateSpill undoes spillSeparately.
 func (m *Machine) dropSeparateSpill(ref *Ref) {
-	if loan, ok, _ := m.loadSpillLoan(ref.Index, ref.Offset, ref.Length); ok && loan.RunIsGone { // after a read error the record stays
-		m.deleteSpilledRun(ref.Index, loan.Base)
+	if shared, ok, _ := m.loadSharedSpill(ref.Index, ref.Offset, ref.Length); ok && shared.RunIsGone { // after a read error the record stays
+		m.deleteSpilledRun(ref.Index, shared.Base)
 	}
 	m.state.Released.Add(ref.Index)
 	m.eff.delete(m.state.Keys.Spill(ref.Index, ref.Offset, record.SpillSingle))
 }
 
-func (m *Machine) loadSpillLoan(index uint64, offset, length uint32) (loan record.SpillLoan, ok bool, err error) {
-	if length < record.MinLoanBytes {
-		return loan, false, nil
+func (m *Machine) loadSharedSpill(index uint64, offset, length uint32) (shared record.SharedSpill, ok bool, err error) {
+	if length < record.MinSharedBytes {
+		return shared, false, nil
 	}
 	v, _, err := m.state.Get(m.state.Keys.Spill(index, offset, record.SpillSingle))
-	loan, ok = record.SpillLoanIn(v, length)
-	return loan, ok, err
+	shared, ok = record.SharedSpillIn(v, length)
+	return shared, ok, err
 }
 
-func (m *Machine) storeSpillLoan(index uint64, offset uint32, loan record.SpillLoan) {
-	m.vbuf = loan.Append(m.vbuf[:0])
+func (m *Machine) storeSharedSpill(index uint64, offset uint32, shared record.SharedSpill) {
+	m.vbuf = shared.Append(m.vbuf[:0])
 	m.eff.set(m.state.Keys.Spill(index, offset, record.SpillSingle), m.vbuf)
 }
 
@@ -122,13 +122,13 @@ func (m *Machine) deleteSpilledRun(index uint64, base uint32) {
 }
 
 // spillSeparately gives a new dead letter its own copy of the payload if its run is already
-// spilled, because the run's copy is deleted with the run. A large payload is lent instead: see record.SpillLoan. It ignores an unreadable payload: a
-// later read of the dead letter reports the error.
+// spilled, because the run's copy is deleted with the run. A large payload is shared instead:
+// see record.SharedSpill. It ignores an unreadable payload: a later read of the dead letter reports the error.
 func (m *Machine) spillSeparately(ref Ref) {
 	if ref.Index > m.state.Spilled {
 		return
 	}
-	if _, isLent, _ := m.loadSpillLoan(ref.Index, ref.Offset, ref.Length); isLent {
+	if _, isShared, _ := m.loadSharedSpill(ref.Index, ref.Offset, ref.Length); isShared {
 		return
 	}
 	spilled, err := m.state.SpilledRecord(ref)
@@ -136,8 +136,8 @@ func (m *Machine) spillSeparately(ref Ref) {
 	if err != nil || !ok {
 		return
 	}
-	if ref.Length >= record.MinLoanBytes && record.HoldsOnly(spilled, ref) && m.state.LevelProgress() {
-		m.storeSpillLoan(ref.Index, ref.Offset, record.SpillLoan{Base: ref.Base})
+	if ref.Length >= record.MinSharedBytes && record.HoldsOnly(spilled, ref) && m.state.LevelProgress() {
+		m.storeSharedSpill(ref.Index, ref.Offset, record.SharedSpill{Base: ref.Base})
 		return
 	}
 	m.vbuf = record.AppendSpill(m.vbuf[:0], ref.Offset, data)

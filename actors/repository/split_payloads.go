@@ -195,8 +195,8 @@ func (r *payloadReader) read(x *plannedSpill) ([]byte, error) {
 	data, start := r.entry, uint32(0) // data begins at the entry's offset start
 	if data == nil {
 		v, _, err := r.parent.State.Get(r.keys.Spill(x.index, x.base, x.kind))
-		if loan, ok := record.SpillLoanIn(v, x.payloads[0].length); ok && x.kind == record.SpillSingle {
-			v, _, err = r.parent.State.Get(r.keys.Spill(x.index, loan.Base, record.SpillRun))
+		if shared, ok := record.SharedSpillIn(v, x.payloads[0].length); ok && x.kind == record.SpillSingle {
+			v, _, err = r.parent.State.Get(r.keys.Spill(x.index, shared.Base, record.SpillRun))
 		}
 		if err != nil || len(v) < 4 {
 			return nil, err

@@ -156,7 +156,7 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	n.admission = &admissionControl{partitions: n.relay.Partitions, voters: n.votersOf, headroom: n.headroom, logPressure: pressure, nodeName: n.member.NameOf}
 	n.admission.hidesGroups, n.admission.unwrittenBytes, n.admission.reserve = n.security.gate.Required, n.relay.IntakeBytes, n.disk.reserve
 	spill := newSpillReclaimer(n.stores.state, n.relay.Partitions, n.disk.free.Load, n.logger)
-	spill.pace = n.engine.PaceBackground
+	spill.pace, spill.room = n.engine.PaceBackground, n.disk.scrubAllowance
 	n.reclaimer.Store(spill)
 	n.disk.reclaimSpace = func() { n.engine.ReclaimSpace(); spill.trigger() }
 	n.tasks.Go(func() { spill.watch(ctx) })
@@ -203,14 +203,16 @@ func (n *node) leaderlessDiskRefusal(p repository.PartitionID) *refuse.Refusal {
 }
 
 // maintenanceRoom implements delivery.Config.Room. Room is short with less than three quarters of the reserve free, and exhausted
-// with less than a third. That leaves a margin above the hard reserve for the writes that are still in memory. Room is also short
+// with less than a third. That leaves a margin above the hard reserve for the writes that are still in memory. Room is tight
 // if the spilled payloads would not fit again, because their dead letters copy them.
 func (n *node) maintenanceRoom(p repository.PartitionID) maintenance.Room {
 	switch voters, reserve := n.votersOf(meta.RaftGroupOf(p)), n.disk.reserve; {
 	case majorityLacksDisk(voters, n.headroom, reserve/3-reserve):
 		return maintenance.Exhausted
-	case majorityLacksDisk(voters, n.headroom, n.copyBytes.Load()-reserve/4):
+	case majorityLacksDisk(voters, n.headroom, -reserve/4):
 		return maintenance.Short
+	case majorityLacksDisk(voters, n.headroom, n.copyBytes.Load()-reserve/4):
+		return maintenance.Tight
 	}
 	return maintenance.Ample
 }

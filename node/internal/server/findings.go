@@ -63,13 +63,13 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	if lines, last := n.logOutput.Dropped(); time.Since(last) < 10*time.Minute {
 		add(overview.LogDropped, "", "the node has dropped %d lines, because nothing reads its standard error, or that is too slow", lines)
 	}
-	if free, reserve := n.disk.free.Load(), n.disk.reserve; free >= 0 && free < max(2*reserve, reserve*3/4+n.copyBytes.Load()) {
+	if free, reserve := n.disk.free.Load(), n.disk.reserve; free >= 0 && free < 2*reserve {
 		kind := overview.DiskFilling
 		if free < reserve {
 			kind = overview.DiskFull
 		}
 		waits := ""
-		if free < reserve*3/4+n.copyBytes.Load() {
+		if free < reserve*3/4 {
 			waits = ". With so little space, expiry waits, and so do the repositories whose next packet has expired. Purge such a group before you discard its dead letters: see docs/operate/disk.md"
 		}
 		if free < reserve/3 {

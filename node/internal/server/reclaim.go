@@ -25,6 +25,8 @@ const (
 	// expected. The estimate can be too high because the size of the dead letters in the spill is
 	// unknown.
 	reclaimPause = 10 * time.Minute
+	// fullReclaimPause replaces it below the disk reserve.
+	fullReclaimPause = time.Minute
 	// forgottenBytes estimates the disk space that one unordered packet's deleted records still occupy until a compaction.
 	forgottenBytes = 400
 )
@@ -37,7 +39,9 @@ type spillReclaimer struct {
 	free       func() int64 // bytes on disk; -1: unknown
 	// pace blocks until background work may use that many bytes of the disk's time. It returns false
 	// if the node stops.
-	pace   func(bytes int) bool
+	pace func(bytes int) bool
+	// room returns how many bytes may be written now, on a disk that has no space for a copy of the state.
+	room   func() int64
 	logger *slog.Logger
 	wakeup chan struct{}
 
@@ -123,7 +127,8 @@ func (r *spillReclaimer) watch(ctx context.Context) {
 
 // reclaim compacts the spills that appear to be mostly settled. A compaction also rewrites the
 // other tables that overlap them, so it runs only if there is space for a second copy of all the
-// state's live data. Unless the disk is full, it skips partitions whose backlog is shrinking fast:
+// state's live data. Without that space, a full disk is freed a few tables at a time, as for an erase.
+// Unless the disk is full, it skips partitions whose backlog is shrinking fast:
 // it would rewrite payloads that are about to be settled.
 func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 	minGain := int64(minBusyReclaimBytes)
@@ -145,19 +150,19 @@ func (r *spillReclaimer) reclaim(ctx context.Context, diskFull bool) error {
 		before := r.retained[s.partition]
 		r.retained[s.partition] = s.retained
 		shrinking := before-s.retained > max(before/8, minGain) && s.retained > 0
-		if s.reclaimable() >= max(s.needed, minGain) && (diskFull || !shrinking) && r.pauses[s.partition].isOver(s.needed) {
+		worthIt := s.reclaimable() >= max(s.needed, minGain) || diskFull && s.reclaimable() >= max(s.needed/4, minGain)
+		if worthIt && (diskFull || !shrinking) && r.pauses[s.partition].isOver(s.needed) {
 			candidates = append(candidates, s)
 		}
 	}
-	if free := r.free(); free != -1 && needed > free/2 {
-		return nil
-	}
-	for i := range candidates {
-		if err := r.reclaimSpill(ctx, &candidates[i], diskFull); err != nil {
+	free := r.free()
+	copyFits := free == -1 || needed <= free/2
+	for i := 0; i < len(candidates) && (copyFits || diskFull); i++ {
+		if err := r.reclaimSpill(ctx, &candidates[i], diskFull, copyFits); err != nil {
 			return err
 		}
 	}
-	for i := 0; i < len(partitions) && minGain == minReclaimBytes; i++ { // skipped on a busy node, where Pebble's own compactions free the space
+	for i := 0; i < len(partitions) && copyFits && minGain == minReclaimBytes; i++ { // skipped on a busy node, where Pebble's own compactions free the space
 		if err := r.reclaimForgotten(ctx, partitions[i], diskFull); err != nil {
 			return err
 		}
@@ -201,9 +206,13 @@ func (r *spillReclaimer) measure(p *actors.Partition) (s spillUsage, err error) 
 }
 
 // reclaimSpill compacts one partition's spill and records the result.
-func (r *spillReclaimer) reclaimSpill(ctx context.Context, s *spillUsage, diskFull bool) error {
+func (r *spillReclaimer) reclaimSpill(ctx context.Context, s *spillUsage, diskFull, copyFits bool) (err error) {
 	lower, upper := repository.SpillRange(s.partition)
-	err := r.compact(ctx, lower, upper, diskFull)
+	if copyFits {
+		err = r.compact(ctx, lower, upper, diskFull)
+	} else {
+		_, err = r.state.Scrub(ctx, lower, upper, roomPacer(r.room))
+	}
 	var after int64
 	if err == nil {
 		after, err = r.state.EstimateDiskUsage(lower, upper)
@@ -212,7 +221,11 @@ func (r *spillReclaimer) reclaimSpill(ctx context.Context, s *spillUsage, diskFu
 		r.deadLetters[s.partition] = deadLetterUsage{s.deadLetters, max(after-s.retained, 0)}
 	}
 	if err != nil || after > s.needed+s.reclaimable()/2 {
-		r.pauses[s.partition] = compactionPause{time.Now().Add(reclaimPause), s.retained + r.deadLetters[s.partition].bytesOf(s.deadLetters)}
+		pause := reclaimPause
+		if diskFull {
+			pause = fullReclaimPause
+		}
+		r.pauses[s.partition] = compactionPause{time.Now().Add(pause), s.retained + r.deadLetters[s.partition].bytesOf(s.deadLetters)}
 	}
 	return err
 }
@@ -235,3 +248,12 @@ func (r *spillReclaimer) compact(ctx context.Context, lower, upper []byte, diskF
 	}
 	return nil
 }
+
+// roomPacer is a storage.ScrubPacer that never waits. Its function returns how many bytes may be written.
+type roomPacer func() int64
+
+func (p roomPacer) HasRoom(bytes int64) bool { return p() >= bytes }
+
+func (p roomPacer) BeforeCopy(bytes int) bool { return p.HasRoom(int64(bytes)) }
+
+func (roomPacer) AfterRemoval(int64, time.Duration) bool { return true }

@@ -107,32 +107,26 @@ func TestExpiredBacklogIsNotCopied(t *testing.T) {
 	}
 }
 
-// An erase copies the backlog to the state. Its dead letters would copy it again.
-func TestExpiryWaitsUntilACopiedBacklogFitsAgain(t *testing.T) {
+// An erase copies the backlog to the state. No second copy of it fits, but the space of the settled half must become free.
+func TestSettledHalfOfACopiedBacklogIsFreed(t *testing.T) {
 	t.Parallel()
-	const packets, size = 96, 256 << 10
+	const packets, size = 256, 256 << 10
 	var disk setDisk
 	n := disk.start(t)
-	n.must("POST /v1/groups", `{"name":"ci"}`, nil)
-	for range packets {
+	n.must("POST /v1/groups", `{"name":"ci","repos":["acme/*"]}`, nil)
+	n.must("POST /v1/groups", `{"name":"later","repos":["acme/r0"],"time_to_live":"1h"}`, nil)
+	for i := range packets {
 		content := make([]byte, size)
 		rand.Read(content) // the state compresses its tables
-		n.publish("acme/api", string(content))
+		n.publish(fmt.Sprint("acme/r", i%2), string(content))
 	}
 	n.publish("acme/other", "secret", "Waystation-Packet-Id", "p")
 	if code, out := n.eraseCommand("acme/other", "p", "--wait", "3m"); code != 0 {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
-	disk.shrinkTo(n, setReserve)
-	disk.letWork(t)
-	n.must("POST /v1/groups/ci", `{"time_to_live":"1s"}`, nil)
-	n.awaitNoRoom()
-	disk.letWork(t)
-	if dead := n.deadLettersOfCI(); dead > 8 {
-		t.Errorf("%d dead letters", dead)
-	}
-	disk.shrinkTo(n, ampleFree)
-	await(t, "all dead letters", func() bool { return n.deadLettersOfCI() == packets })
+	disk.shrinkTo(n, refusingFree)
+	n.workAll(packets)
+	await(t, "the settled packets to leave the disk", func() bool { return filesBytes(filepath.Join(n.dir, "state")) < packets*size*3/4 })
 }
 
 // Neither the leader's expiry nor a worker's grants use up the reserve for dead letters. Both continue once there is room.

@@ -44,7 +44,7 @@ func TestDeadLetterOfALargeSpilledPacketCopiesNothing(t *testing.T) {
 	}
 }
 
-func TestSplitCopiesALentPayload(t *testing.T) {
+func TestSplitCopiesASharedPayload(t *testing.T) {
 	content, repo := strings.Repeat("x", 64<<10), repoIn(upperHalf, "acme/")
 	c := newClusterAt(t, LevelProgress, nil)
 	c.do(publishOf(repo, packet(content)))
