@@ -64,7 +64,8 @@ class Pending(Entry):
     def exception(self, timeout: float | None = None) -> WaystationError | None:
         """Block until the packet is stored or has failed. Return its error, or None if it was stored."""
         if self._outcome is None and not self._wait(timeout):
-            raise TimeoutError(f"no receipt for a packet of {self.repo} within {timeout} s")
+            cause = f": {error}" if (error := self._last_error()) else ""
+            raise TimeoutError(f"no receipt for a packet of {self.repo} within {timeout:g} s{cause}")
         self._seen = True
         # Return a copy, because several packets share one error, and raising an error changes its traceback.
         return copy.copy(self._outcome) if isinstance(self._outcome, WaystationError) else None
@@ -95,9 +96,12 @@ class Pending(Entry):
                 return True
         return False
 
-    def _lacks_room(self) -> bool:
+    def _last_error(self) -> WaystationError | None:
         lane = self._lane  # the IO thread may clear it
-        error = lane.last_error if lane else None
+        return lane.last_error if lane else None
+
+    def _lacks_room(self) -> bool:
+        error = self._last_error()
         return error is not None and error.code == "RESOURCE_EXHAUSTED"
 
     def _wait(self, timeout: float | None) -> bool:

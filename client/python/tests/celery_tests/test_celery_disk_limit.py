@@ -96,6 +96,21 @@ def test_a_large_task_is_refused_within_its_timeout(team, tmp_path):
         assert "--disk-bytes" in str(sent.exception(45))
 
 
+def test_the_timeout_of_a_queued_packet_names_the_limit(team, tmp_path):
+    with Site(team.url, tmp_path) as site, team.root.client(namespace=team.namespace) as relay:
+        fill(team, site)
+        pending = relay.publish_nowait("probe/1", "x")
+
+        def names_the_limit():
+            with pytest.raises(TimeoutError) as raised:
+                pending.result(0.1)
+            return "--disk-bytes" in str(raised.value)
+
+        eventually(names_the_limit)
+        make_room(team)
+        assert pending.result(WAIT).sequence
+
+
 def test_chains_go_on_at_the_limit(team, tmp_path):
     with Site(team.url, tmp_path, task_ignore_result=True) as site:
         for number in range(5):
