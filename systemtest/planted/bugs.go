@@ -115,7 +115,7 @@ var bugs = []bug{
 	{
 		name: "an id is forgotten a millisecond early", promise: "P3",
 		file: "actors/repository/internal/state/ids.go",
-		old:  "newest.AtMs+int64(ns.Limits.DedupWindowMs) <= now {", new: "newest.AtMs+int64(ns.Limits.DedupWindowMs) <= now+1 {",
+		old:  "if newest.UntilMs > now {", new: "if now++; newest.UntilMs > now {",
 		pkg: "actors/repository", test: "TestIDWindowEdge",
 	},
 	{
