@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,30 +80,32 @@ func TestFilesThatAreMostlyNeededAreNotCopied(t *testing.T) {
 	}, withSmallLog, withOnePartition)
 }
 
-// withDiskOf gives a node a disk of that size, which only its stores fill.
-func withDiskOf(size, reserve int64) func(*instance) {
-	return func(in *instance) {
+// withFilledDisk runs a test on a single node whose detached backlog reaches into the disk's reserve. Only its stores fill the disk.
+func withFilledDisk(t *testing.T, test func(*testing.T, *fixture, *backlog), changes ...func(*instance)) {
+	t.Helper()
+	const reserve = 2 * mib
+	var size atomic.Int64
+	size.Store(1 << 40) // the disk shrinks afterwards, because a node slows down the sender that fills it
+	withDetachedBacklog(t, func(t *testing.T, f *fixture, b *backlog) {
+		advance(collectorPasses)
+		size.Store(f.folder().bytesIn("") + reserve*7/8)
+		advance(collectorPasses)
+		test(t, f, b)
+	}, append(changes, func(in *instance) {
 		d := dataFolder{fs: in.hooks.Disk, dir: in.cfg.DataDir}
-		in.hooks.DiskFree, in.cfg.Limits.DiskReserve = func() int64 { return size - d.bytesIn("") }, config.Bytes(reserve)
-	}
+		in.hooks.DiskFree, in.cfg.Limits.DiskReserve = func() int64 { return size.Load() - d.bytesIn("") }, config.Bytes(reserve)
+	})...)
 }
 
 func TestDiskThatABacklogHasFilledIsFreedBySettling(t *testing.T) {
-	const reserve = 2 * mib
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		b := f.newBacklog("bulk", 8)
+	withFilledDisk(t, func(t *testing.T, f *fixture, b *backlog) {
 		accepts := func() bool { return f.post("/v1/repos/probe/packets", "x").Code == http.StatusOK }
-		for ; accepts(); advance(2 * scarceDiskPollInterval) {
-			f.fill(1, b)
-		}
-		f.wantDetached(backlogBytes * 7 / 8)
-		advance(collectorPasses)
 		f.postRefused("/v1/repos/probe/packets", "x", http.StatusTooManyRequests, "disk")
 		f.settle(b, b.waiting()/4, waystationv1.Outcome_DONE)
 		advanceUntil(t, "room for new packets", func() bool { return f.disk.headroom() > backlogBytes/8 && accepts() })
 		f.settleAll(b)
 		f.awaitFreedLog()
-	}, withSmallLog, withDiskOf(backlogBytes+reserve, reserve))
+	})
 }
 
 // backUp writes a backup of a node with one partition. It calls meanwhile when the partition's export has begun.
@@ -147,14 +150,10 @@ func TestBackupRestoresADetachedBacklog(t *testing.T) {
 }
 
 func TestBackupOfABacklogThatHasFilledTheDisk(t *testing.T) {
-	const reserve = 2 * mib
-	withTimedFixture(t, func(t *testing.T, f *fixture) {
-		b := f.newBacklog("bulk", 8)
-		for ; f.post("/v1/repos/probe/packets", "x").Code == http.StatusOK; advance(2 * scarceDiskPollInterval) {
-			f.fill(1, b)
-		}
+	withFilledDisk(t, func(t *testing.T, f *fixture, b *backlog) {
+		f.postRefused("/v1/repos/probe/packets", "x", http.StatusTooManyRequests, "disk")
 		wantRestored(t, f.backUp(func() {}), b)
-	}, withSmallLog, withOnePartition, withDiskOf(backlogBytes+reserve, reserve))
+	}, withOnePartition)
 }
 
 func TestBackupKeepsTheFilesOfABacklogThatIsSettledMeanwhile(t *testing.T) {
