@@ -47,7 +47,7 @@ class Client(WorkMethods):
         packet._seen = True
         try:
             packet._window.admit(packet)
-            if not packet._wait(limit) and (not upload or packet._lacks_room() or not packet._wait(upload)):
+            if not packet._wait(limit) and not packet._wait_for_upload(upload):
                 run(self._abandon(packet))
         except BaseException:
             self._abandon_soon(packet)

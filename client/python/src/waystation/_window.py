@@ -7,6 +7,7 @@ import contextlib
 import copy
 import hashlib
 import logging
+import math
 import os
 import re
 import threading
@@ -25,6 +26,7 @@ from ._runtime import acquire, check_may_block
 _log = logging.getLogger("waystation")
 
 _MAX_FAILURES = 10_000
+_UPLOAD_CHECK = 0.25  # seconds
 
 Admission = asyncio.Future[None]  # this future belongs to the IO thread's loop
 Failure = tuple[str, str, WaystationError]  # a packet's repository, id and error
@@ -100,9 +102,14 @@ class Pending(Entry):
         lane = self._lane  # the IO thread may clear it
         return lane.last_error if lane else None
 
-    def _lacks_room(self) -> bool:
-        error = self._last_error()
-        return error is not None and error.code == "RESOURCE_EXHAUSTED"
+    def _wait_for_upload(self, seconds: float) -> bool:
+        """Like `_wait`, but give up once a node has refused the packet for lack of room."""
+        for _ in range(math.ceil(seconds / _UPLOAD_CHECK)):
+            if (error := self._last_error()) and error.code == "RESOURCE_EXHAUSTED":
+                break
+            if self._wait(min(seconds, _UPLOAD_CHECK)):
+                return True
+        return False
 
     def _wait(self, timeout: float | None) -> bool:
         check_may_block()
