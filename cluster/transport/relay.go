@@ -84,11 +84,26 @@ func (t *Transport) serveRelay(raw, conn net.Conn) {
 		return
 	}
 	pump := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // ignore the error, because the two peers detect and report it
+		_, _ = io.Copy(&discardOnceBroken{to: to}, from) // ignore the error, because the two peers detect and report it
 		_, _ = raw.Close(), onward.Close()
 	}
 	var back sync.WaitGroup
 	back.Go(func() { pump(conn, onward) })
 	pump(onward, conn)
 	back.Wait()
+}
+
+// discardOnceBroken drops what cannot be written. A peer that has closed its connection may have sent an answer first. Only the
+// copy in that direction may end the relay, once it has passed the answer on.
+type discardOnceBroken struct {
+	to     io.Writer
+	broken bool
+}
+
+func (w *discardOnceBroken) Write(p []byte) (int, error) {
+	if !w.broken {
+		_, err := w.to.Write(p)
+		w.broken = err != nil
+	}
+	return len(p), nil
 }
