@@ -1,6 +1,7 @@
 package sqs_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -43,6 +44,23 @@ func TestHiddenMessageHoldsBackOnlyTheLaterOnes(t *testing.T) {
 			c.send(url, "a4")
 			c.receive(url, "a4")
 		}
+	})
+}
+
+func TestMessageSentAfterAPurgeIsReceivedAtOnce(t *testing.T) {
+	withNode(t, func(c *client) {
+		url := c.create("jobs.fifo")
+		for first := 0; first < 3000; first += 10 {
+			var bodies []string
+			for i := range 10 {
+				bodies = append(bodies, fmt.Sprint("z", first+i))
+			}
+			c.send(url, bodies...)
+		}
+		c.receive(url, "z0", "MaxNumberOfMessages", 1)
+		c.do("PurgeQueue", args{"QueueUrl": url})
+		c.send(url, "z-new")
+		c.receive(url, "z-new")
 	})
 }
 

@@ -118,7 +118,33 @@ func (s *leaderService) mark(ctx context.Context, q *peerv1.MarkGroupRequest) er
 	if err != nil {
 		return err
 	}
-	return p.View(func(m *repository.View) error { return checkStored(m, x) })
+	if err := p.View(func(m *repository.View) error { return checkStored(m, x) }); err != nil {
+		return err
+	}
+	awaitWalk(ctx, p, x.Group)
+	return nil
+}
+
+const (
+	// maxWalkWait is how long a seek or purge waits for its walk. It leaves half of attemptTimeout for the mark.
+	maxWalkWait = attemptTimeout / 2
+	walkPoll    = 2 * time.Millisecond
+)
+
+// awaitWalk waits briefly until a group's lanes have moved. A lane is not granted before that, so a pull without a wait would miss a
+// packet that the caller sends next.
+func awaitWalk(ctx context.Context, p Partition, g repository.GroupID) {
+	ctx, cancel := context.WithTimeout(ctx, maxWalkWait)
+	defer cancel()
+	isWalking := func(m *repository.View) bool {
+		x, _ := m.GroupProgress(g)
+		return x.Walking
+	}
+	for repository.Read(p, isWalking) {
+		if !cadence.Sleep(ctx, walkPoll) {
+			return
+		}
+	}
 }
 
 // checkStored returns the reason why Apply has ignored a mark, or nil.
