@@ -217,13 +217,14 @@ func (x *loggedRenewal) answer() (expiresMs int64, refusal *refuse.Refusal) {
 }
 
 // inheritedTime returns how long a new leader lets a stored lease run. A long lease gets the rest of its time, plus the length of
-// the longest other lease. That margin covers differences between clocks, and is the same after any number of elections.
+// the longest other lease. That margin covers differences between clocks, and is the same after any number of elections. Time
+// that the clocks have skipped does not count.
 func (l *openLease) inheritedTime() time.Duration {
 	switch {
 	case l.storedEndMs != 0:
 		return l.inheritedUntil(l.storedEndMs)
 	case l.isLong:
-		leftMs := l.renewedMs + int64(l.leaseMs) + repository.LongLeaseMs - l.leader.service.cfg.NowMs()
+		leftMs := l.renewedMs + int64(l.leaseMs) + repository.LongLeaseMs - l.leader.service.unsteppedNowMs()
 		return min(max(time.Duration(leftMs)*time.Millisecond, longLeaseGrace), l.length())
 	}
 	return l.length()

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -286,4 +287,17 @@ func TestNewLeaderDoesNotRestartALongLease(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestClockStepDoesNotShortenALongLease(t *testing.T) {
+	var step atomic.Int64
+	nowMs := func() int64 { return time.Now().UnixMilli() + step.Load() }
+	withDelivery(t, func(s *harnessSettings) { s.relay.NowMs, s.delivery.NowMs = nowMs, nowMs }, func(_ *testing.T, d *deliveryHarness) {
+		d.send("r", 1)
+		d.pull(PullConfig{LeaseMs: 3_600_000})
+		actorstest.Pass(10 * time.Minute)
+		step.Store((3 * time.Hour).Milliseconds())
+		d.reelect("r")
+		d.wantEndIn(52 * time.Minute)
+	})
 }

@@ -64,6 +64,7 @@ type Service struct {
 	compressor  *resultcodec.Compressor
 	workers     *workerRegistry
 	backlog     backlogTurns
+	monoZeroMs  int64 // the log time at which the monotonic clock was 0
 
 	forgetMu sync.Mutex // held throughout ForgetGroup, and taken before mu
 
@@ -102,6 +103,7 @@ func New[P Partition](cfg Config, partitions partitionset.Source[P], groups Grou
 	d.backlog.turn = make(chan struct{}, cfg.BacklogTurns)
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.workers = newWorkerRegistry(d.mono)
+	d.monoZeroMs = cfg.NowMs() - d.mono().Milliseconds()
 	var err error
 	if d.compressor, err = resultcodec.NewCompressor(); err != nil {
 		return nil, err
@@ -158,6 +160,11 @@ func (d *Service) spawnLocked(f func()) bool {
 
 // mono reads the monotonic clock, the only clock by which leases expire.
 func (d *Service) mono() time.Duration { return d.cfg.Mono() }
+
+// unsteppedNowMs returns the log time, without the steps forward that it has made since this node started.
+func (d *Service) unsteppedNowMs() int64 {
+	return min(d.cfg.NowMs(), d.monoZeroMs+d.mono().Milliseconds())
+}
 
 // ledFraction is this node's share of a cluster-wide limit: the fraction of the partitions that it
 // leads. It is never 0, so that a throttled session always gets a finite wait.
