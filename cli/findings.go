@@ -25,7 +25,7 @@ func runFindings(ctx context.Context, cmd *command.Invocation) error {
 	}
 	var blocks []string
 	for _, f := range resp.GetFindings() {
-		text := fmt.Sprintf("%s: %s\n  %s\n  %s\n", command.Printable(f.GetSeverity()), headline(f), command.Printable(f.GetReason()), command.Printable(f.GetRemedy()))
+		text := fmt.Sprintf("%s: %s\n  %s\n  %s\n", command.Printable(f.GetSeverity()), command.Headline(f), command.Printable(f.GetReason()), command.Printable(f.GetRemedy()))
 		if f.GetCommand() != "" {
 			text += "  waystation " + command.Printable(f.GetCommand()) + "\n"
 		}
@@ -41,20 +41,6 @@ func runFindings(ctx context.Context, cmd *command.Invocation) error {
 		blocks = append(blocks, "nothing needs attention\n")
 	}
 	return cmd.Printf(resp, "%s", strings.Join(blocks, "\n"))
-}
-
-// headline returns a finding's title and subject.
-func headline(f *waystationv1.Finding) string {
-	var subject []string
-	for _, x := range [][2]string{{"node", f.GetNode()}, {"namespace", f.GetNamespace()}, {"group", f.GetGroup()}, {"repository", f.GetRepoId()}} {
-		if x[1] != "" {
-			subject = append(subject, x[0]+" "+x[1])
-		}
-	}
-	if len(subject) == 0 {
-		return command.Printable(f.GetTitle())
-	}
-	return command.Printable(f.GetTitle() + " (" + strings.Join(subject, ", ") + ")")
 }
 
 // statusFindings is the maximum number of findings that `status` prints.
@@ -74,7 +60,7 @@ func noteWorstFindings(ctx context.Context, cmd *command.Invocation, r *waystati
 		fmt.Fprintf(cmd.Err, "\nwaystation: this needs attention (run `findings` for the full list, with remedies):\n")
 	}
 	for _, f := range urgent {
-		fmt.Fprintf(cmd.Err, "  %s\n", headline(f))
+		fmt.Fprintf(cmd.Err, "  %s\n", command.Headline(f))
 	}
 }
 

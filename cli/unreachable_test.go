@@ -13,7 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/waystation/waystation/internal/command"
+	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/internal/testkit/fakenode"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
@@ -63,6 +66,18 @@ func TestUnansweredCallIsUnreachable(t *testing.T) {
 	if _, ok := errors.AsType[*command.UnreachableError](err); !ok || !strings.Contains(err.Error(), "does not answer") {
 		t.Errorf("got %#v", err)
 	}
+}
+
+func TestUnansweredCallNamesTheCriticalFindings(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		n, _, dialer := fakenode.InMemory(t)
+		n.Script(0, `ListFindings findings{severity:"critical" title:"Disk full" node:"a" reason:"4 MiB are free."} findings{severity:"notice" title:"Paused"}`)
+		n.ServeStream("ListGroups", func(grpc.ServerStream) error { <-t.Context().Done(); return nil })
+		_, err := connectWith(t, dialer).ListGroups(t.Context(), &waystationv1.ListGroupsRequest{})
+		if !isUnreachable(err) || !strings.HasSuffix(err.Error(), "\n  Disk full (node a): 4 MiB are free.") {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestEveryCommandWithoutANode(t *testing.T) {

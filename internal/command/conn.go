@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -192,8 +191,7 @@ func (n *Conn) InvokeWithCode(ctx context.Context, method string, req, resp any,
 	}
 	silent, err := attempt(ctx, conn, method, req, resp, opts)
 	if silent {
-		return codes.DeadlineExceeded, &UnreachableError{Message: fmt.Sprintf("could not reach %s%s: %s. A change also waits while the cluster has no majority, and may still take effect: see `status`",
-			n.Addr, proxyHint(n.Addr), noResponseHint)}
+		return codes.DeadlineExceeded, &UnreachableError{Message: explainSilence(ctx, conn, n.Addr)}
 	}
 	return status.Code(err), ExplainRPCError(err, n.Addr)
 }

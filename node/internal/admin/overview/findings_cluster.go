@@ -40,7 +40,7 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, self string, lastB
 	if leaderless > 0 {
 		f := NewFinding(noLeader, fmt.Sprintf("in %d of %d partitions, no packet is accepted or delivered, as far as node %s can see", leaderless, all, self), "nodes")
 		if slices.ContainsFunc(d.GetNodes(), func(n *waystationv1.Node) bool { return n.GetState() == "disk full" }) {
-			f.Remedy = "A node with a full disk does not count towards a majority. Delete the file BALLAST in its data folder. If that is gone or not enough, enlarge the disk. Also start any node that is down."
+			f.Remedy = "A node with a full disk does not count towards a majority. Delete the file BALLAST in its data folder. If the file is already deleted, or the node is still full, enlarge the disk. Also start any node that is down."
 		}
 		list = append(list, f)
 	}
