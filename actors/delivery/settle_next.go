@@ -12,7 +12,6 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
-	"github.com/waystation/waystation/internal/protocol/namespace"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -79,16 +78,14 @@ func (pl *partitionLeader) resolveExtras(x *Settlement, packet repository.Grante
 // noRoomForNext refuses the packets that a settlement publishes if the backlog or the namespace has reached twice its limit. The normal
 // limit is not used here, because workers could then never empty a full backlog: their settlements would be refused.
 func noRoomForNext(m *repository.View, repo string) (*refuse.Refusal, error) {
-	ns := namespace.Of(repo)
-	if u := m.NamespaceUsage(ns); repository.IsFullForWorkers(u.Stored-min(u.Spare, u.Stored)+u.Elsewhere, u.Limit) {
+	switch disk, backlog, err := m.FullForWorkers(nocopy.Bytes(repo)); {
+	case disk:
 		return refusedNextDisk, nil
-	}
-	_, limits, _ := m.Namespace(ns)
-	info, _, err := m.Repo(nocopy.Bytes(repo))
-	if err != nil || !repository.IsBacklogFullForWorkers(info.Backlog, info.BacklogBytes, &limits) {
+	case backlog:
+		return refusedNextBacklog, nil
+	default:
 		return nil, err
 	}
-	return refusedNextBacklog, nil
 }
 
 // readSettled reads a leased packet's fields. A missing packet is not an error: it was already settled or withdrawn.

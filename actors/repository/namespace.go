@@ -47,7 +47,8 @@ func (m *Machine) applySetNamespace(body []byte) error {
 		return err
 	}
 	ns := m.state.FindNamespace(c.ID)
-	if ns == nil {
+	existed := ns != nil
+	if !existed {
 		if c.Version == 0 || slices.Contains(m.removedNamespaces, c.ID) {
 			return nil // a new namespace would still read the records that this entry has deleted
 		}
@@ -63,6 +64,9 @@ func (m *Machine) applySetNamespace(body []byte) error {
 	} else if old.DiskBytes == 0 {
 		m.presumeSpare(ns)
 	}
+	if existed && isStricter(&ns.Limits, &old) {
+		m.noteLowered(ns)
+	}
 	if ns.Limits.RetentionMs != old.RetentionMs && !isNew {
 		m.retentionChanged()
 	}
@@ -76,7 +80,7 @@ func (m *Machine) applySetNamespace(body []byte) error {
 }
 
 // updateLimits completes the namespaces' limits with the cluster's new settings, which replace old.
-// It decodes all packed namespaces, but only if the cluster's retention or dedup window has changed.
+// It decodes all packed namespaces, but only if the cluster's retention, dedup window or backlog limits have changed.
 func (m *Machine) updateLimits(old *Config) {
 	m.state.SettingsIndex = m.index
 	m.state.DefaultNamespace.Limits = m.state.DefaultNamespace.Cfg.Or(&m.state.Cfg)
@@ -87,6 +91,9 @@ func (m *Machine) updateLimits(old *Config) {
 	if m.state.Cfg.RetentionMs != old.RetentionMs {
 		m.rebuildRetentionQueue()
 		m.rebuildKeptQueue()
+	}
+	if m.state.Cfg.BacklogPackets < old.BacklogPackets || m.state.Cfg.BacklogBytes < old.BacklogBytes {
+		m.noteLoweredInCluster()
 	}
 	if m.state.Cfg.DedupWindowMs <= old.DedupWindowMs {
 		return

@@ -36,6 +36,7 @@ func (m *Machine) applyNamespaceUsage(body []byte) error {
 	}
 	if ns := m.state.Namespace(id); ns != nil && ns.Limits.DiskBytes != 0 {
 		ns.Usage.Elsewhere = elsewhere
+		m.followReport(ns)
 		m.touchNamespace(ns)
 	}
 	return nil
@@ -164,18 +165,4 @@ func (m *Machine) evictFrom(ns *state.Namespace, name []byte, wanted uint64, lim
 		}
 	}
 	return e, m.evict(e, ns)
-}
-
-// workersMarginBytes covers what senders add before all partitions have learned that a namespace is full. Under a small limit, that
-// alone would use up the workers' room.
-const workersMarginBytes = 64 << 20
-
-// IsFullForWorkers reports whether a namespace refuses even the packets that workers must send before they can make room.
-func IsFullForWorkers(usedBytes, limitBytes uint64) bool {
-	return limitBytes > 0 && usedBytes > workersMarginBytes && (usedBytes-workersMarginBytes)/2 >= limitBytes
-}
-
-// IsBacklogFullForWorkers is IsFullForWorkers for the backlog of one repository.
-func IsBacklogFullForWorkers(packets, bytes uint64, limits *Limits) bool {
-	return packets/2 >= limits.BacklogPackets || bytes/2 >= limits.BacklogBytes
 }

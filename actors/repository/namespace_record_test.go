@@ -21,12 +21,15 @@ func namespaceRecords() []goldenRecord {
 	dropped, standard := ns, ns
 	dropped.Removal = record.NamespaceRemoval{Since: 77, AtMs: 2000, Step: record.RemoveByPrefix, Found: record.FoundProducers, After: []byte("k")}
 	standard.Cfg.ID, standard.Buckets = 0, nil
+	lowered := standard
+	lowered.Lowered = record.LoweredLimits{AtMs: 1000, Packets: 5, Bytes: 6}
 	ageKey := state.CloneKey(m.state.Keys.NamespaceAge(300, record.AppendU32(record.AppendU64(record.AppendU64(nil, 1000), 77), 1)))
 	commands := entry(1, func(e *EntryBuilder) { e.AddSetNamespace(&cfg); e.AddDropNamespace(300); e.AddNamespaceUsage(300, 9) })
 	return []goldenRecord{
 		{"value/namespace", ns.Append(nil)},
 		{"value/namespace-dropped", dropped.Append(nil)},
 		{"value/namespace-default", standard.Append(nil)},
+		{"value/namespace-lowered", lowered.Append(nil)},
 		{"value/shared-bucket", (&record.Bucket{ClassMs: minute, StartMs: 1, EndMs: 2, UntilMs: 3}).AppendShared(nil)},
 		{"key/namespace", state.CloneKey(m.state.Keys.Namespace(300))},
 		{"key/namespace-age", ageKey},
@@ -43,6 +46,7 @@ func TestNamespaceGoldenBytes(t *testing.T) {
 		"value/namespace":         "01ac02" + limits + "0809" + counts + "00",
 		"value/namespace-dropped": "01ac02" + limits + "0809" + counts + "4d" + "d00f" + "0101" + "016b",
 		"value/namespace-default": "0100" + limits + "0809",
+		"value/namespace-lowered": "0100" + limits + "0809" + "000000" + "03" + "e8070506",
 		"value/shared-bucket":     "01e0d403010203",
 		"key/namespace":           "0102150000012c",
 		"key/namespace-age":       "0102160000012c" + "00000000000003e8" + "000000000000004d" + "00000001",

@@ -77,8 +77,52 @@ func TestPacketsFromWorkersAreAcceptedAfterSendersHaveExceededTheDiskLimit(t *te
 	for elsewhere, want := range map[uint64]Code{limit: OK, 2*limit + 64<<20 - 1: OK, 2*limit + 64<<20: NamespaceFull} {
 		c := newClusterAt(t, LevelProgress, nil)
 		c.do(setNamespaceOf(0, 1, Limits{DiskBytes: limit}))
+		c.advanceTo(c.now + 60_000)
 		c.do(func(e *EntryBuilder) { e.AddNamespaceUsage(0, elsewhere) })
 		got := []Code{c.publishOne("r", packet("x")).Code, c.publishOne("r", packet(string(fromWorker))).Code}
 		testkit.Equal(t, fmt.Sprint("a sender's and a worker's packet at ", elsewhere), got, []Code{NamespaceFull, want})
+	}
+}
+
+func TestLoweringTheDiskLimitDoesNotStopWorkers(t *testing.T) {
+	const limit, room = 1 << 20, 65 << 20
+	fromWorker := packet(string(testkit.Must(proto.Marshal(&waystationv1.CodePacket{Content: []byte("x"), FromWorker: true}))))
+	c := newClusterAt(t, LevelProgress, nil)
+	c.do(setNamespaceOf(0, 1, Limits{DiskBytes: limit}))
+	for _, step := range []struct {
+		elsewhere uint64
+		want      Code
+	}{{1 << 30, OK}, {1<<30 + room/2, OK}, {1<<30 + room, NamespaceFull}, {1 << 29, OK}, {1<<29 + room, NamespaceFull}} {
+		c.do(func(e *EntryBuilder) { e.AddNamespaceUsage(0, step.elsewhere) })
+		got := []Code{c.publishOne("r", packet("x")).Code, c.publishOne("r", fromWorker).Code}
+		testkit.Equal(t, fmt.Sprint("a sender's and a worker's packet at ", step.elsewhere), got, []Code{NamespaceFull, step.want})
+		c.advanceTo(c.now + 60_000)
+	}
+}
+
+func TestLoweringABacklogLimitDoesNotStopWorkers(t *testing.T) {
+	fromWorker := string(testkit.Must(proto.Marshal(&waystationv1.CodePacket{Content: []byte("x"), FromWorker: true})))
+	for name, lower := range map[string]func(c *testCluster){
+		"packets": func(c *testCluster) { c.do(setNamespaceOf(0, 1, Limits{BacklogPackets: 3})) },
+		"bytes":   func(c *testCluster) { c.do(setNamespaceOf(0, 1, Limits{BacklogBytes: 3 * uint64(len(fromWorker))})) },
+		"the cluster's": func(c *testCluster) {
+			cfg := c.first().Config()
+			cfg.Version, cfg.BacklogPackets = cfg.Version+1, 3
+			c.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
+		},
+	} {
+		c := newClusterAt(t, LevelProgress, nil)
+		c.do(setGroupIn(0, 1, nil))
+		send := func() int {
+			for range 10 {
+				c.do(publishOf("r", packet(fromWorker)))
+			}
+			return len(c.retainedSeqs("r"))
+		}
+		send()
+		lower(c)
+		testkit.Equal(t, "stored after lowering "+name, send(), 13)
+		c.complete(1, "r", 13)
+		testkit.Equal(t, "stored once the backlog has been empty", send(), 6)
 	}
 }

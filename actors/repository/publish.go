@@ -127,6 +127,9 @@ func (m *Machine) resetNewRuns() {
 func (b *repoPublish) applyPackets(d *decode.Decoder, n int) error {
 	m := b.m
 	m.resetNewRuns()
+	if b.ns != nil {
+		m.shrinkWorkersRoom(b.ns)
+	}
 	var p commandPacket // carries the producer over from one packet to the next
 	for range n {
 		p.decode(d)
@@ -261,8 +264,7 @@ func (b *repoPublish) enforcesLimits(p *commandPacket) bool {
 	if !b.limited || !b.m.state.LevelProgress() || !wire.ProvenanceOf(p.fields).FromWorker {
 		return b.limited
 	}
-	limits := &b.ns.Limits
-	return IsBacklogFullForWorkers(b.r.RetainedPackets(), b.r.Bytes, limits) || IsFullForWorkers(b.ns.UsedBytes(), limits.DiskBytes)
+	return b.ns.IsBacklogFullForWorkers(b.r.RetainedPackets(), b.r.Bytes) || b.ns.IsFullForWorkers()
 }
 
 // addToRun adds an accepted packet to the new run of its priority, and updates the counters.

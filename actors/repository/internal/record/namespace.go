@@ -15,6 +15,7 @@ type Namespace struct {
 	Usage   DiskUsage
 	Buckets []uint32 // the shared buckets that it has written to, ascending; some may be dropped
 	Idle    IdleNames
+	Lowered LoweredLimits
 
 	// The default namespace does not use these:
 	OldestMs int64 // its age index has no record before this time; 0: the index is empty
@@ -47,13 +48,13 @@ func (ns *Namespace) appendBuckets(b []byte) []byte {
 	return b
 }
 
-// These tag the last parts of a namespace's record. They require LevelQueues.
-const timedBucketsSection, idleNamesSection = 1, 2
+// These tag the last parts of a namespace's record. They require LevelQueues, and loweredSection requires LevelProgress.
+const timedBucketsSection, idleNamesSection, loweredSection = 1, 2, 3
 
 // appendOptional appends the parts that most records omit.
 func (ns *Namespace) appendOptional(b []byte) []byte {
 	s, timed := &ns.Usage.Spare, ns.Cfg.ID == namespace.Default && len(ns.Buckets) > 0
-	if *s != (SpareBytes{}) || timed || ns.Idle.Any {
+	if *s != (SpareBytes{}) || timed || ns.Idle.Any || ns.Lowered.AtMs != 0 {
 		b = AppendBytes(AppendUvarints(b, s.Count, s.Unfound), s.Searched)
 	}
 	if timed {
@@ -61,6 +62,9 @@ func (ns *Namespace) appendOptional(b []byte) []byte {
 	}
 	if ns.Idle.Any {
 		b = AppendBytes(append(b, idleNamesSection), ns.Idle.Prefix)
+	}
+	if x := &ns.Lowered; x.AtMs != 0 {
+		b = AppendUvarints(append(b, loweredSection), uint64(x.AtMs), x.Packets, x.Bytes)
 	}
 	return b
 }
@@ -103,6 +107,16 @@ func (ns *Namespace) decodeOptional(d *decode.Decoder) {
 	if d.Tag(idleNamesSection) {
 		ns.Idle = IdleNames{Any: true, Prefix: string(d.Bytes())}
 	}
+	if d.Tag(loweredSection) {
+		ns.Lowered = LoweredLimits{AtMs: int64(d.Uvarint()), Packets: d.Uvarint(), Bytes: d.Uvarint()}
+	}
+}
+
+// LoweredLimits holds the least that a namespace has stored since its disk limit or a backlog limit was lowered.
+type LoweredLimits struct {
+	AtMs    int64  // log time of that change; 0: none
+	Packets uint64 // in this partition
+	Bytes   uint64 // in all partitions, as far as this one knows
 }
 
 // PacketCounts are the totals of one namespace in one partition.

@@ -175,6 +175,16 @@ func (m *View) ExceedsDiskLimit(repo []byte, bytes int) bool {
 	return err == nil && r.Backlog < ns.Limits.BacklogPackets && r.BacklogBytes+uint64(bytes) <= ns.Limits.BacklogBytes
 }
 
+// FullForWorkers reports whether the disk limit, or a repository's backlog limit, refuses even the packets of workers.
+func (m *View) FullForWorkers(repo []byte) (disk, backlog bool, err error) {
+	r, _, err := m.Repo(repo)
+	ns := m.peekLiveNamespace(namespace.Of(repo))
+	if ns == nil || err != nil {
+		return false, false, err
+	}
+	return ns.IsFullForWorkers(), ns.IsBacklogFullForWorkers(r.Backlog, r.BacklogBytes), nil
+}
+
 // NamespaceStoredBytes returns NamespaceUsage.Stored.
 func (m *View) NamespaceStoredBytes(id namespace.ID) uint64 { return m.NamespaceUsage(id).Stored }
 
