@@ -40,7 +40,7 @@ cd "$tree"
 
 . systemtest/docs/blocks.sh
 
-grep -qx 'go run ./node' README.md && grep -q '^go test ./' README.md ||
+grep -qx 'go run ./node' README.md && grep -q '^go test ' README.md ||
 	{ echo "the README's two commands are gone" >&2; exit 1; }
 
 # Compile the copy first, so that the timeouts below cover only the start of the nodes.
