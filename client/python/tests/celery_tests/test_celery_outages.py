@@ -16,7 +16,7 @@ from production import Team
 from shop import make_app
 
 from waystation import UnavailableError
-from waystation.celery import _outage
+from waystation.celery import _outage, _shortcut
 
 WAIT = 60
 
@@ -108,6 +108,18 @@ def silent(nodes, team):
         for host, port in (address.rsplit(":", 1) for address in team.http):
             stack.enter_context(socket.create_server((host, int(port))))
         yield
+
+
+def test_the_last_error_tells_that_an_earlier_try_may_have_been_stored(team, nodes, monkeypatch):
+    monkeypatch.setattr(_shortcut, "_OPEN_FOR", 3600)  # so that the first try goes to a connection that is still open
+    app = make_app(team.url)
+    for _ in range(2):
+        app.tasks["add"].delay(1, 1)
+    nodes.kill()
+    with pytest.raises(OperationalError, match=r"may have been stored.*connection refused"):
+        app.tasks["add"].delay(1, 1)
+    with pytest.raises(OperationalError, match=r"^UNAVAILABLE.*connection refused"):
+        app.tasks["add"].delay(1, 1)
 
 
 def test_callers_keep_to_their_own_timeouts(team, nodes):

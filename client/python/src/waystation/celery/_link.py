@@ -8,14 +8,15 @@ import functools
 import json
 import re
 import time
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from .. import _proto
 from .._client import Client
-from .._errors import InvalidArgumentError, UnavailableError, WaystationError, error_from_proto
-from .._packet import encode_packet
+from .._errors import InvalidArgumentError, OutcomeUnknownError, UnavailableError, WaystationError, error_from_proto
+from .._packet import Receipt, encode_packet
 from .._runtime import run
 from .._settings import TLS, tls_files_from_environment
 from ._outage import TIMEOUT, T, fails_fast, is_disk_limit, request
@@ -26,6 +27,7 @@ _SLOW_UPLOAD = 256 << 10  # the timeout for a large packet assumes this upload r
 _DAY = 86400.0
 _CHECK_PORTS_AFTER = 1.0  # seconds without success until a sender checks whether any node runs
 _PROBE_TIMEOUT = 0.5
+_MAX_DOUBTED = 4096
 _TLS_FILES = ("tls_ca", "tls_cert", "tls_key")
 CLIENT_OPTIONS = ("key", "key_file", "namespace", "tls", *_TLS_FILES, "wire_compression")
 _FLAGS = ("tls", "wire_compression")
@@ -36,6 +38,12 @@ class UnsupportedError(NotImplementedError):
     """The application uses a feature that Waystation does not have. The message names it."""
 
 
+def in_doubt(error: WaystationError) -> OutcomeUnknownError:
+    """Return the error for a failed retry, if an earlier try may have stored the packet."""
+    message = f"an earlier try got no receipt, and the packet may have been stored: {error.message}"
+    return OutcomeUnknownError(message, retry_after=error.retry_after)
+
+
 class Link:
     """Holds a client, and caches facts about its cluster. It has no locks, because it must stay usable after a fork."""
 
@@ -43,6 +51,7 @@ class Link:
         self.client = client
         self._longest_delay = _DAY
         self._was_down = False
+        self._doubted = deque[str](maxlen=_MAX_DOUBTED)  # the ids of packets that a failed try may have stored
         self.room = Room()
         self._reads, self._writes = Shortcut(client), Shortcut(client)
 
@@ -92,19 +101,31 @@ class Link:
     def _publish(self, repo: str, content: bytes, options: dict[str, Any], timeout: float) -> int:
         packet = encode_packet(repo, content, options, None)
         frame = b"\x0a" + _proto.varint(len(packet)) + packet  # encodes a PublishStreamRequest with one packet
-        if body := self._writes.request("POST", "/v1/packets", timeout, frame):
+        note_doubt = functools.partial(self._doubted.append, options["id"])
+        if body := self._writes.request("POST", "/v1/packets", timeout, frame, on_doubt=note_doubt):
             with contextlib.suppress(_proto.DecodeError, IndexError):
                 result = _proto.PublishStreamResponse.FromString(body).results[0]
                 if result.receipt.sequence:
                     return int(result.receipt.sequence)
                 if is_optional() and is_disk_limit(refusal := error_from_proto(result.error)):
                     raise refusal
-        publish = functools.partial(self.client._publish, repo, content, options, upload=len(content) / _SLOW_UPLOAD)
+                if isinstance(error_from_proto(result.error), OutcomeUnknownError):
+                    note_doubt()
+
+        def publish(seconds: float) -> Receipt:
+            try:
+                return self.client._publish(repo, content, options, seconds, upload=len(content) / _SLOW_UPLOAD)
+            except OutcomeUnknownError:
+                note_doubt()
+                raise
+
         try:
             receipt = self._unless_down(publish, timeout)
         except WaystationError as error:
             if is_disk_limit(error):
                 self._writes.open()  # the shortcut reports the next refusal at once
+            if error.retriable and not isinstance(error, OutcomeUnknownError) and options["id"] in self._doubted:
+                raise in_doubt(error) from error
             raise
         self._writes.open()
         return receipt.sequence

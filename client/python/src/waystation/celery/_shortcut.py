@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import socket
 import time
+from collections.abc import Callable
 
 from .. import _proto, _runtime
 from .._client import Client
@@ -34,11 +35,22 @@ class Shortcut:
         self._address = self._client._transport.nodes.pick()
         self._open_until = time.monotonic() + _OPEN_FOR
 
-    def request(self, method: str, path: str, timeout: float, body: bytes = b"", wait: float = 0) -> bytes | None:
-        """Try a request once. Return the body, or None on any failure. `wait` is the time allowed for long polling."""
+    def request(
+        self,
+        method: str,
+        path: str,
+        timeout: float,
+        body: bytes = b"",
+        wait: float = 0,
+        on_doubt: Callable[[], None] | None = None,
+    ) -> bytes | None:
+        """Try a request once. Return the body, or None on any failure.
+
+        `wait` is the time allowed for long polling. `on_doubt` is called if a failed request may have taken effect.
+        """
         if time.monotonic() > self._open_until:
             return None
-        address, connection, response = self._address, None, ResponseParser()
+        address, connection, response, sent = self._address, None, ResponseParser(), False
         patience = min(timeout, _PATIENCE)
         headers = {"Host": address, **self._client._settings.headers()}
         if body:
@@ -48,7 +60,7 @@ class Shortcut:
             if connection.gettimeout() != patience + wait:
                 connection.settimeout(patience + wait)
             connection.sendall(request_head(method, path, headers) + body)
-            parts = []
+            parts, sent = [], True
             while not response.done and (data := connection.recv(1 << 16)):
                 parts += response.feed(data)
             if response.done and response.status == 200:
@@ -64,6 +76,8 @@ class Shortcut:
             if connection is not None:
                 connection.close()
         self._open_until = 0.0
+        if sent and on_doubt and not response.done:
+            on_doubt()
         return None
 
     def _take_idle(self, address: str) -> socket.socket | None:

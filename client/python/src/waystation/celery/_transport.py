@@ -18,7 +18,7 @@ from .._errors import NotFoundError, OutcomeUnknownError, ResourceExhaustedError
 from . import _flower, _guard, _options, _outage
 from ._bindings import Bindings
 from ._channel import EXCHANGE_TYPES, Channel
-from ._link import Link, hide_key, open_link, split_key
+from ._link import Link, hide_key, in_doubt, open_link, split_key
 from ._listener import Listener
 from ._queues import Queues
 
@@ -70,8 +70,14 @@ class Transport(base.Transport):  # type: ignore[misc]
         self.link: Link = open_link(client.alt or [client.hostname], options, options.get("ssl", client.ssl))
         chosen = None if client.connect_timeout in _DEFAULT_CONNECT_TIMEOUTS else client.connect_timeout
         self.timeout = _outage.shortest(chosen, *map(options.get, _outage.TIMEOUT_OPTIONS))
-        with _outage.one_try(_outage.shortest(self.timeout, client.connect_timeout)):
-            self.link.call("GET", "/v1/repos/celery%2Fbindings/packets?limit=1")
+        earlier = sys.exception()  # kombu reconnects while it handles the error of a try, and reports only ours
+        try:
+            with _outage.one_try(_outage.shortest(self.timeout, client.connect_timeout)):
+                self.link.call("GET", "/v1/repos/celery%2Fbindings/packets?limit=1")
+        except (UnavailableError, OutcomeUnknownError) as error:
+            if isinstance(earlier, OutcomeUnknownError):
+                raise in_doubt(error) from error
+            raise
         self.queues = Queues(self.link, options)
         self.bindings = Bindings(self.link)
         self._alarm = socket.socketpair()
