@@ -45,6 +45,9 @@ func awaitErasure(ctx context.Context, s command.Streams, conn waystationv1.Ways
 	defer cancel()
 	// The first call does not wait, so that a later failure cannot hide the sequence.
 	last, err := conn.ErasePacket(limited, q)
+	if err != nil && limited.Err() != nil {
+		return nil, fmt.Errorf("%w. The erase may still take effect: see `findings`, and then repeat it", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -36,6 +36,8 @@ type Config struct {
 	MaintainItems uint32
 	// Room returns a partition's room on disk. It must be fast. Nil means that there is always room.
 	Room func(repository.PartitionID) maintenance.Room
+	// DisksFull reports whether full disks keep a partition from committing. It is used only to explain a wait, and may be nil.
+	DisksFull func(repository.PartitionID) bool
 	// SettleWait is how long Service.Settle waits for the settlements of earlier packets. It then
 	// answers UNAVAILABLE, but the settlement still takes effect after them.
 	SettleWait time.Duration

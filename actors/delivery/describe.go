@@ -24,6 +24,7 @@ func (d *Service) DescribeWorkers(ctx context.Context, lanes []diagnosis.Facts) 
 		}
 		f.Limit = d.leaderOf(f.Repo).whyWaiting(f.Group.ID, f.Group.TenantOf(f.Repo, f.Lane.Tenant))
 		f.NoRoom = d.leaderOf(f.Repo).lacksRoomFor(f)
+		f.DisksFull = d.cfg.DisksFull != nil && d.cfg.DisksFull(d.leaderOf(f.Repo).id)
 		g := d.knownGroup(f.Group.ID)
 		if g != nil {
 			f.SucceededMs, f.SteadyMs = g.successes.times(f.NowMs - d.mono().Milliseconds())

@@ -74,6 +74,8 @@ type Facts struct {
 	GroupLimited, WorkerLimited bool
 	// NoRoom is true if the lane waits for free disk space: for its packet's expiry, or for a seek or a purge.
 	NoRoom bool
+	// DisksFull is true if so many nodes have full disks that the partition commits nothing.
+	DisksFull bool
 	// Limit is the limit, hold or pause that currently delays the packets of the lane's tenant in this partition.
 	Limit Limit
 	// SucceededMs is when a packet of the group was last done on this node, and SteadyMs is when such successes resumed after a pause.

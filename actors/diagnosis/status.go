@@ -37,6 +37,11 @@ func Of(f *Facts) Status {
 func (f *Facts) primaryStatus() Status {
 	l, next := &f.Lane, &f.Lane.Next
 	switch {
+	case f.DisksFull && next.Seq != 0:
+		return Status{
+			Reason: NoRoom, Remedy: "findings",
+			Text: "most nodes of the partition have full disks, so no packet is leased or settled: delete BALLAST in their data folders, or enlarge the disks (docs/operate/disk.md)",
+		}
 	case l.Blocked != 0:
 		return Status{
 			Reason: Blocked, Text: formatDeadLetter(&l.DeadLetter, " and now blocks this repository"), SinceMs: l.DeadLetter.AtMs,
@@ -105,6 +110,8 @@ func (f *Facts) failureText(charged uint32) string {
 	return text
 }
 
+const releaseHint = "the packet waits until the lease expires, or until you release it (docs/operate/troubleshooting.md)"
+
 func (f *Facts) leasedStatus() Status {
 	l := &f.Lane
 	s := Status{Reason: Leased, SinceMs: l.LeasedMs, UntilMs: f.LeasedUntilMs, Remedy: f.workersCommand()}
@@ -121,12 +128,15 @@ func (f *Facts) leasedStatus() Status {
 		case w.Busy:
 			s.Text += "; a handler has blocked the worker's process for " + formatDuration(w.SilentMs)
 		case !w.isPresent():
-			s.Text += "; the worker is disconnected, so the packet waits until the lease expires, or until you release it (docs/operate/troubleshooting.md)"
+			s.Text += "; the worker is disconnected, so " + releaseHint
 		case w.BreakerOpen:
 			s.Text += "; the worker's circuit breaker is open"
 		case w.Draining:
 			s.Text += "; the worker is draining"
 		}
+	}
+	if s.UntilMs-f.NowMs > repository.LongLeaseMs && !strings.Contains(s.Text, releaseHint) {
+		s.Text += "; if the worker has died, " + releaseHint
 	}
 	if l.Next.RetryMs != 0 {
 		s.Text += "; " + f.failureText(max(l.Next.Attempts, 1)-1)

@@ -116,6 +116,20 @@ func TestFailoverGivesUp(t *testing.T) {
 	}
 }
 
+func TestFailoverReportsTheLastRefusalWhenItsTimeIsOver(t *testing.T) {
+	refused := testkit.Must(status.New(codes.Unavailable, "no leader").WithDetails(&waystationv1.Error{}))
+	testkit.Bubble(t, func(t *testing.T) {
+		n, _, dialer := fakenode.InMemory(t)
+		n.ServeStream("ListGroups", func(grpc.ServerStream) error { return refused.Err() })
+		f := invoked(connectWith(t, dialer), io.Discard).WithFailover(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), reconnectInterval/2)
+		defer cancel()
+		if _, err := f.ListGroups(ctx, &waystationv1.ListGroupsRequest{}); err == nil || err.Error() != "no leader" {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 // An error with details is a node's own answer, so that node was reached.
 func TestOnlyErrorsOfGRPCItselfMeanUnreachable(t *testing.T) {
 	for code, want := range map[codes.Code]bool{codes.Unavailable: true, codes.DeadlineExceeded: true, codes.NotFound: false, codes.Canceled: false} {

@@ -53,17 +53,24 @@ func (cmd *Invocation) WithFailover(ctx context.Context, maxUnavailable time.Dur
 		if n.nodes.ShouldLeave(n.Addr) {
 			n.moveOn(ctx)
 		}
+		var refusal error // the last answer of a node
 		for {
 			_, err := attempt(ctx, n.conns[n.Addr], method, req, resp, opts)
 			if err == nil {
 				n.reached, cmd.outageReported, failingSince = true, false, time.Time{}
 				return nil
 			}
+			byNode := len(status.Convert(err).Details()) > 0
+			if byNode {
+				refusal = err
+			}
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) && refusal != nil { // the refusal says more than that the time is over
+				return ExplainRPCError(refusal, n.Addr)
+			}
 			if ctx.Err() != nil || !n.reached {
 				return ExplainRPCError(err, n.Addr)
 			}
 			failingSince = cmp.Or(failingSince, time.Now())
-			byNode := len(status.Convert(err).Details()) > 0
 			if !isOutage(err) || byNode && maxUnavailable > 0 && time.Since(failingSince) > maxUnavailable {
 				return ExplainRPCError(err, n.Addr)
 			}

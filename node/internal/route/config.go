@@ -46,7 +46,7 @@ type Config struct {
 	// CountOverload is called for packets that are refused for lack of credit. It must not block,
 	// and may be nil.
 	CountOverload func(reason, message string, n int)
-	// DiskRefusal returns a refusal if full disks keep a partition from having a leader, and otherwise nil. It must not block,
+	// DiskRefusal returns a refusal if full disks keep a partition from committing, and otherwise nil. It must not block,
 	// and may be nil.
 	DiskRefusal func(repository.PartitionID) *refuse.Refusal
 	// TakeBack is delivery.Service.TakeBack of this node. If it is nil, no lease is taken back.

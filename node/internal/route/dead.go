@@ -63,6 +63,9 @@ func (r *Router) RedriveOrDiscard(ctx context.Context, o query.DeadLetterCommand
 		o.UntilMs = max(r.delivery.LogTimeMs(), o.SinceMs)
 	}
 	done.Next, err = r.forEachDeadPage(ctx, &o.DeadLetterQuery, func(p repository.PartitionID) (int, string, error) {
+		if full := r.diskRefusal(p); full != nil { // as for commandMethods
+			return 0, "", full
+		}
 		page, err := r.endDeadAt(ctx, p, o)
 		done.Examined += page.Examined
 		done.Count += page.Count

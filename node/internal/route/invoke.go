@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/parallel"
 	"github.com/waystation/waystation/internal/protocol/namespace"
+	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	"github.com/waystation/waystation/node/internal/access"
 	"github.com/waystation/waystation/node/internal/api"
 )
@@ -46,10 +47,30 @@ func (r *Router) CallLeader(ctx context.Context, p repository.PartitionID, metho
 	if err != nil {
 		return false, err
 	}
+	if slices.Contains(commandMethods, method) {
+		if full := r.diskRefusal(p); full != nil {
+			return false, full
+		}
+	}
 	if leader.addr == "" {
 		return true, nil
 	}
-	return false, r.invoke(ctx, leader, method, req, answer)
+	err = r.invoke(ctx, leader, method, req, answer)
+	if errors.Is(err, refusedNoAnswer) || errors.Is(err, refusedUnsent) {
+		if full := r.diskRefusal(p); full != nil {
+			withCause := *refusedNoAnswer
+			withCause.Message += ". Probable cause: " + full.Message
+			return false, &withCause
+		}
+	}
+	return false, err
+}
+
+// commandMethods are the calls with which an operator changes a partition. They are refused while full disks keep it from committing.
+// Otherwise they would time out, and take effect whenever there is room again.
+var commandMethods = []string{
+	peerv1.Peer_Cancel_FullMethodName, peerv1.Peer_MarkGroup_FullMethodName, peerv1.Peer_Expedite_FullMethodName,
+	peerv1.Peer_ChangeTenant_FullMethodName, peerv1.Peer_PurgeLanes_FullMethodName,
 }
 
 // CallLeaderOf implements api.RoutedRelay.

@@ -61,10 +61,14 @@ func (r *Router) noLeaderRefusal(p repository.PartitionID) *refuse.Refusal {
 	if r.cluster.OnlyCopyDamaged(p) {
 		return refusedLost
 	}
-	if r.cfg.DiskRefusal != nil {
-		return cmp.Or(r.cfg.DiskRefusal(p), refusedLeaderless)
+	return cmp.Or(r.diskRefusal(p), refusedLeaderless)
+}
+
+func (r *Router) diskRefusal(p repository.PartitionID) *refuse.Refusal {
+	if r.cfg.DiskRefusal == nil {
+		return nil
 	}
-	return refusedLeaderless
+	return r.cfg.DiskRefusal(p)
 }
 
 // withLeader returns a copy of r with the leader's public address.

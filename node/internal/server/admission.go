@@ -191,15 +191,17 @@ func bytesOfSmallPackets(m *repository.View) int64 {
 	return 0
 }
 
-// leaderlessDiskRefusal implements route.Config.DiskRefusal. Voters below the hard reserve acknowledge nothing, so a partition
+// fullMajorityRefusal implements route.Config.DiskRefusal. Voters below the hard reserve acknowledge nothing, so a partition
 // needs a majority without them.
-func (n *node) leaderlessDiskRefusal(p repository.PartitionID) *refuse.Refusal {
+func (n *node) fullMajorityRefusal(p repository.PartitionID) *refuse.Refusal {
 	g := meta.RaftGroupOf(p)
 	if !majorityLacksDisk(n.votersOf(g), n.headroom, member.DiskFull+1) {
 		return nil
 	}
 	a := admissionControl{voters: n.votersOf, headroom: n.headroom, nodeName: n.member.NameOf}
-	return refuse.DiskFull(diskFullRetryAfter, "", a.votersLowOnDisk(g)...)
+	r := refuse.DiskFull(diskFullRetryAfter, "", a.votersLowOnDisk(g)...)
+	r.Message += ". Too few nodes can write at all, so first delete BALLAST in their data folders, or enlarge their disks"
+	return r
 }
 
 // maintenanceRoom implements delivery.Config.Room. Room is short with less than three quarters of the reserve free, and exhausted

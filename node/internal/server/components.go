@@ -140,6 +140,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	d.Namespaces, d.Tracer = n.namespaceName, c.Tracer
 	d.Workers = n.admin.PollWorkers
 	d.CallLeader, d.Room = n.callLeader, n.maintenanceRoom
+	d.DisksFull = func(p repository.PartitionID) bool { return n.fullMajorityRefusal(p) != nil }
 	d.Buffers = codec.NewPool()
 	in.resources.configureDelivery(&d)
 	if n.delivery, err = delivery.New(d, n.relay, n.admin.ConsumerGroups, n.logger, in.registry); err != nil {
@@ -196,7 +197,7 @@ func (n *node) startRouter(b *member.Membership, in *instance) (err error) {
 	c.HashSeed, c.Limits = b.HashSeed, wireLimits(&n.cfg.Limits)
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.Namespaces, c.Gate = n.admin.Namespaces, n.security.gate
-	c.TakeBack, c.DiskRefusal = n.delivery.TakeBack, n.leaderlessDiskRefusal
+	c.TakeBack, c.DiskRefusal = n.delivery.TakeBack, n.fullMajorityRefusal
 	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)
 	n.router, err = route.New(c, scope.Relay{Relay: n.relay}, scope.NewDelivery(n.delivery, n.queries), routingView{n}, n.member.Pool(), n.logger, in.registry)
 	if err != nil {

@@ -103,6 +103,37 @@ func TestDiskOfAnyVoter(t *testing.T) {
 	first.publish("acme/r0", "x")
 }
 
+func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
+	t.Parallel()
+	const reserve = 4 << 20
+	var free atomic.Int64
+	free.Store(1 << 30)
+	limited := func(c *config.Config) { c.Limits.DiskReserve = reserve }
+	first := start(t, dataDir(t))
+	for _, name := range []string{"second", "third"} {
+		startWith(t, dataDir(t), server.Hooks{DiskFree: free.Load}, joining(first, name), limited)
+	}
+	first.awaitCopies(3)
+	first.pull("ci", `{}`)
+	sequence := first.publish("acme/api", "x").Sequence
+	if code, out := first.eraseCommand("acme/api", first.publish("acme/api", "y").Sequence); code != 0 { // this also raises the feature level
+		t.Fatal(out)
+	}
+	free.Store(reserve/4 - 1)
+	await(t, "both nodes to be seen as full", func() bool { return first.state("second") == "disk full" && first.state("third") == "disk full" })
+	for _, path := range []string{"/v1/repos/acme/api", "/v1/findings"} {
+		await(t, path+" to name the remedy", func() bool {
+			_, answer := first.request("GET", path, "")
+			return strings.Contains(string(answer), "BALLAST")
+		})
+	}
+	if code, out := first.eraseCommand("acme/api", sequence); code != 1 || !strings.Contains(out, "BALLAST") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+	free.Store(1 << 30)
+	first.take("ci", 1, "") // the refused erase has had no effect
+}
+
 // When the log that is retained for a snapshot nears its limit, some packets are refused with a
 // short delay, and others are accepted.
 func TestSnapshotSlowsPublishing(t *testing.T) {

@@ -31,7 +31,7 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, self string, lastB
 	partitions := partition.Distinct(d.GetPartitions())
 	leaderless, lacking, all := 0, 0, len(partitions)
 	for _, p := range partitions {
-		if p.GetLeader() == "" {
+		if p.GetLeader() == "" || lacksWritingMajority(d, p) {
 			leaderless++
 		} else if int(p.GetDurableCopies()) < len(p.GetVoters()) {
 			lacking++
@@ -40,6 +40,7 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, self string, lastB
 	if leaderless > 0 {
 		f := NewFinding(noLeader, fmt.Sprintf("in %d of %d partitions, no packet is accepted or delivered, as far as node %s can see", leaderless, all, self), "nodes")
 		if slices.ContainsFunc(d.GetNodes(), func(n *waystationv1.Node) bool { return n.GetState() == "disk full" }) {
+			f.Title = "Full disks have stopped partitions"
 			f.Remedy = "A node with a full disk does not count towards a majority. Delete the file BALLAST in its data folder. If the file is already deleted, or the node is still full, enlarge the disk. Also start any node that is down."
 		}
 		list = append(list, f)
@@ -59,6 +60,22 @@ func clusterFindings(d *waystationv1.DescribeClusterResponse, self string, lastB
 		list = append(list, NewFinding(upgradePending, fmt.Sprintf("the cluster uses feature level %d, and all nodes support %d", have, newest), "upgrade"))
 	}
 	return append(list, doublingFindings(d, all)...)
+}
+
+// lacksWritingMajority reports whether full disks keep a partition from committing. Its leader is then of no use.
+func lacksWritingMajority(d *waystationv1.DescribeClusterResponse, p *waystationv1.Partition) bool {
+	full, down := 0, 0
+	for _, n := range d.GetNodes() {
+		switch {
+		case !slices.Contains(p.GetVoters(), n.GetName()):
+		case n.GetState() == "disk full":
+			full++
+		case n.GetState() == "down":
+			down++
+		}
+	}
+	voters := len(p.GetVoters())
+	return full > 0 && voters-full-down <= voters/2
 }
 
 // doublingFindings reports the nodes that block a running doubling. If none is running, it reports whether the cluster needs one.

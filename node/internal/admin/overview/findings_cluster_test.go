@@ -31,6 +31,16 @@ func TestFindingsOfADescribedNode(t *testing.T) {
 	}
 }
 
+func TestALeaderWithoutAWritingMajorityCountsAsNone(t *testing.T) {
+	for states, want := range map[[2]string]string{{"disk full", "up"}: "copies_missing", {"disk full", "disk full"}: "no_leader", {"disk full", "down"}: "no_leader"} {
+		d := &waystationv1.DescribeClusterResponse{Nodes: []*waystationv1.Node{{Name: "a", State: "up"}, {Name: "b", State: states[0]}, {Name: "c", State: states[1]}}}
+		for id := range uint32(3) {
+			d.Partitions = append(d.Partitions, &waystationv1.Partition{Id: id, Leader: "a", Voters: []string{"a", "b", "c"}, DurableCopies: 1})
+		}
+		testkit.Equal(t, states[0]+", "+states[1], kindsOf(clusterFindings(d, "a", 0, 0)), want)
+	}
+}
+
 func TestAnUpgradeIsPendingBelowTheSupportedLevel(t *testing.T) {
 	for level, want := range map[uint32]string{10: "upgrade_pending", 11: ""} {
 		d := &waystationv1.DescribeClusterResponse{FeatureLevel: level, SupportedFeatureLevel: 11}
