@@ -120,11 +120,25 @@ def test_chains_go_on_at_the_limit(team, tmp_path):
         eventually(lambda: len(site.journal("end second step")) == 5)
 
 
-def test_a_task_that_a_task_sends_waits_for_room_far_above_the_limit(team, tmp_path):
+def test_chains_finish_after_the_limit_was_lowered_far_below_the_backlog(team, tmp_path):
+    with Site(team.url, tmp_path, task_ignore_result=True) as site:
+        (site.task("add", 1, 1) | site.task("note", "second step").set(immutable=True)).delay()
+        fill(team, site, [4_000_000] * 18)
+        site.worker("w", "-P", "solo")
+        eventually(lambda: site.journal("end second step"))
+
+
+def test_a_task_that_a_task_sends_waits_once_workers_have_used_their_room(team, tmp_path):
+    team.namespace, team.key = team.namespace + "-limited", team.root.key
+    with team.root.client() as relay:
+        relay.admin.create_namespace(team.namespace, disk_bytes=100_000)
     with Site(team.url, tmp_path, broker_connection_timeout=2) as site:  # the task warns after that time
         site.app = make_app(team.url)
         result = (site.task("add", 1, 1) | site.task("add", 2)).delay()
-        fill(team, site, [4_000_000] * 18)
+        with team.root.client(namespace=team.namespace) as relay:
+            relay.admin.create_group("ballast", repos=["ballast"])
+            for _ in range(17):  # the last packet crosses twice the limit plus 64 MiB
+                relay.publish("ballast", "x" * 4_000_000, from_worker=True)
         site.worker("w", "-P", "solo")
         eventually(lambda: "raise the limit or purge a queue" in site.log())
         make_room(team)
