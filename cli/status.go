@@ -141,6 +141,7 @@ func printMissingMajority(w io.Writer, r *waystationv1.DescribeClusterResponse) 
 	down := nodeNames(r, func(n *waystationv1.Node) bool { return n.GetState() == "down" })
 	if down != "" && countLeaderless(r) > 0 {
 		fmt.Fprintf(w, "waiting for\t%s: start the missing nodes with their data folders, or repair the network; no packet is then lost\n", down)
+		fmt.Fprintf(w, "if they run\tread their logs: a node with a full disk waits for room\n")
 		fmt.Fprintf(w, "if they are lost\t`recover` lets one node continue alone: see docs/operate/recovery.md\n")
 	}
 }

@@ -39,7 +39,7 @@ func explainSilence(ctx context.Context, conn *grpc.ClientConn, addr string) str
 		return fmt.Sprintf("could not reach %s%s: %s. A change also waits while the cluster has no majority or no disk space, and may still take effect: see `status`",
 			addr, proxyHint(addr), noResponseHint)
 	}
-	return fmt.Sprintf("%s does not answer this request. A change may still take effect. The node reports these problems, and `findings` has the remedies:%s", addr, causes)
+	return fmt.Sprintf("%s does not answer this request. If it was a change, it may still take effect. The node reports these problems, and `findings` has the remedies:%s", addr, causes)
 }
 
 // silenceFindings is how many of the worst findings explainSilence lists.

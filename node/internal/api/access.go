@@ -64,7 +64,7 @@ func Finish(ctx context.Context, caller *access.Caller, rule *access.Rule, err e
 	if ended := caller.Err(); ended != nil && rule.Is(access.Lasts) && !rule.Is(access.EndsItself) {
 		err = ended
 	}
-	e := errorOfCall(err)
+	e := ErrorOfCall(err)
 	caller.Finish(ctx, &access.Failure{Code: e.Code, Message: e.Error()})
 	return err
 }

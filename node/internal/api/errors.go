@@ -63,8 +63,8 @@ func ErrorOf(err error) *refuse.Refusal {
 	return &refuse.Refusal{Code: refuse.CodeInternal, Message: err.Error()}
 }
 
-// errorOfCall converts a handler's error to a refusal. The error may be a gRPC status that carries the refusal in its details.
-func errorOfCall(err error) *refuse.Refusal {
+// ErrorOfCall converts a handler's error to a refusal. The error may be a gRPC status that carries the refusal in its details.
+func ErrorOfCall(err error) *refuse.Refusal {
 	st, ok := status.FromError(err)
 	if !ok {
 		return ErrorOf(err)

@@ -56,7 +56,7 @@ func ErrorInNamespace(ctx context.Context, err error) *refuse.Refusal {
 	if err == nil {
 		return nil
 	}
-	original, name := errorOfCall(err), namespace.FromContext(ctx).Name
+	original, name := ErrorOfCall(err), namespace.FromContext(ctx).Name
 	e := *original
 	e.Message = shell.HintsInNamespace(e.Message, namespace.Flag(name))
 	if e.Code == refuse.CodeNotFound && slices.Contains([]string{"repo_id", "sequence", "packet_id", "group"}, e.Field) {

@@ -55,15 +55,7 @@ func (r *Router) CallLeader(ctx context.Context, p repository.PartitionID, metho
 	if leader.addr == "" {
 		return true, nil
 	}
-	err = r.invoke(ctx, leader, method, req, answer)
-	if errors.Is(err, refusedNoAnswer) || errors.Is(err, refusedUnsent) {
-		if full := r.diskRefusal(p); full != nil {
-			withCause := *refusedNoAnswer
-			withCause.Message += ". Probable cause: " + full.Message
-			return false, &withCause
-		}
-	}
-	return false, err
+	return false, r.invoke(ctx, leader, method, req, answer)
 }
 
 // commandMethods are the calls with which an operator changes a partition. They are refused while full disks keep it from committing.

@@ -14,7 +14,6 @@ import (
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/cluster/meta"
 	"github.com/waystation/waystation/internal/cadence"
-	"github.com/waystation/waystation/node/internal/member"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -162,7 +161,7 @@ func (n *node) startDiskTasks(ctx context.Context, h Hooks) {
 	n.tasks.Go(func() { spill.watch(ctx) })
 	n.tasks.Go(func() { n.disk.watch(ctx) })
 	n.tasks.Go(func() {
-		cadence.Repeat(ctx, admissionInterval, nil, func() { n.admission.update(); n.measureCopyBytes() })
+		cadence.Repeat(ctx, admissionInterval, nil, func() { n.admission.update(); n.measureCopyBytes(); n.checkFullMajorities() })
 	})
 }
 
@@ -189,19 +188,6 @@ func bytesOfSmallPackets(m *repository.View) int64 {
 		return int64(bytes)
 	}
 	return 0
-}
-
-// fullMajorityRefusal implements route.Config.DiskRefusal. Voters below the hard reserve acknowledge nothing, so a partition
-// needs a majority without them.
-func (n *node) fullMajorityRefusal(p repository.PartitionID) *refuse.Refusal {
-	g := meta.RaftGroupOf(p)
-	if !majorityLacksDisk(n.votersOf(g), n.headroom, member.DiskFull+1) {
-		return nil
-	}
-	a := admissionControl{voters: n.votersOf, headroom: n.headroom, nodeName: n.member.NameOf}
-	r := refuse.DiskFull(diskFullRetryAfter, "", a.votersLowOnDisk(g)...)
-	r.Message += ". Too few nodes can write at all, so first delete BALLAST in their data folders, or enlarge their disks"
-	return r
 }
 
 // maintenanceRoom implements delivery.Config.Room. Room is short with less than three quarters of the reserve free, and exhausted

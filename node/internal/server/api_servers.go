@@ -84,7 +84,7 @@ func newAPIServers(l wire.Limits, largest, window int, withTLS bool, logger *slo
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.WaitForHandlers(true),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout, MaxConnectionIdle: 15 * time.Minute}),
-		grpc.StatsHandler(budgetStats{}), grpc.ChainUnaryInterceptor(f.recoverUnary, uncompressedUnary), grpc.ChainStreamInterceptor(f.recoverStream, uncompressedStream),
+		grpc.StatsHandler(budgetStats{}), grpc.ChainUnaryInterceptor(f.recoverUnary, uncompressedUnary), grpc.ChainStreamInterceptor(f.nameFullDisks, f.recoverStream, uncompressedStream),
 	)
 	healthv1.RegisterHealthServer(f.grpc, f.health)
 	f.setReady(false)

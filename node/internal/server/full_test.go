@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/waystation/waystation/internal/testkit"
+	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 	"github.com/waystation/waystation/node/backup"
 	"github.com/waystation/waystation/node/config"
 	"github.com/waystation/waystation/node/internal/server"
@@ -130,6 +131,10 @@ func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
 	if code, out := first.eraseCommand("acme/api", sequence); code != 1 || !strings.Contains(out, "BALLAST") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
+	await(t, "the error of an outage to name its cause", func() bool {
+		_, err := first.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: "new"})
+		return strings.Contains(fmt.Sprint(err), "Probable cause: too many nodes have a full disk")
+	})
 	free.Store(1 << 30)
 	first.take("ci", 1, "") // the refused erase has had no effect
 }

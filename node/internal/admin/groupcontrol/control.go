@@ -122,7 +122,7 @@ func (c *Control) purge(ctx context.Context, id repository.GroupID, mark string)
 	if err := c.cfg.RequireLevel(ctx, repository.LevelManaged, "purging a group"); err != nil {
 		return nil, err
 	}
-	remedy := "any others have purged: repeat the purge with the same mark"
+	remedy := "the purge may take effect in some partitions: repeat the purge with the same mark"
 	if err := c.mark(ctx, id, repository.MarkPurge, then, remedy); err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ func (c *Control) SeekGroup(ctx context.Context, q *waystationv1.SeekGroupReques
 	for i := range now.positions {
 		now.positions[i] = position{timeMs: atMs}
 	}
-	remedy := fmt.Sprintf("any others have moved: seek again to %s, which delivers their packets since then once more", at.Format(time.RFC3339Nano))
+	remedy := fmt.Sprintf("the seek may take effect in some partitions: seek again to %s, which delivers their packets since then once more", at.Format(time.RFC3339Nano))
 	if err := c.mark(ctx, id, repository.MarkSeek, now, remedy); err != nil {
 		return nil, err
 	}

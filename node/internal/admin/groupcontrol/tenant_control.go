@@ -39,7 +39,7 @@ func (c *Control) changeTenant(ctx context.Context, group, tenant string, action
 		if err != nil {
 			break
 		}
-		_, err = inAllPartitions(ctx, c, "did not confirm", "any others have changed the tenant: repeat the request",
+		_, err = inAllPartitions(ctx, c, "did not confirm", "the change may take effect in some partitions: repeat the request",
 			func(ctx context.Context, p repository.PartitionID) (*peerv1.ChangeTenantResponse, error) {
 				q := &peerv1.ChangeTenantRequest{Partition: uint32(p), Group: uint32(id), Tenant: tenant, Action: uint32(action)}
 				return callLeader(ctx, c, q, peerv1.Peer_ChangeTenant_FullMethodName, c.changeTenantLocally)
