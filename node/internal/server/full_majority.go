@@ -33,13 +33,13 @@ func (n *node) fullMajorityRefusal(p repository.PartitionID) *refuse.Refusal {
 }
 
 func (n *node) checkFullMajorities() {
-	n.stoppedByDisks.Store(slices.ContainsFunc(n.relay.Partitions(), func(p *actors.Partition) bool { return n.fullMajorityRefusal(p.ID()) != nil }))
+	n.disksFull.Store(slices.ContainsFunc(n.relay.Partitions(), func(p *actors.Partition) bool { return n.fullMajorityRefusal(p.ID()) != nil }))
 }
 
 // nameFullDisks is a gRPC interceptor. While full disks stop any partition, it adds that to the errors of an outage.
 func (s *apiServers) nameFullDisks(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	err := handle(srv, stream)
-	if n := s.start.opened.Load(); err == nil || n == nil || !n.stoppedByDisks.Load() {
+	if n := s.start.opened.Load(); err == nil || n == nil || !n.disksFull.Load() {
 		return err
 	}
 	r := *api.ErrorOfCall(err)

@@ -32,40 +32,40 @@ import (
 
 // node holds the components behind the API.
 type node struct {
-	cfg            *config.Config
-	logger         *slog.Logger
-	events         *eventRecorder
-	security       *security
-	stores         *stores
-	clock          *logclock.Clock
-	member         *member.Member
-	meta           *meta.Store
-	calls          *meta.Calls
-	engine         *cluster.Engine
-	relay          *actors.Relay
-	delivery       *delivery.Service
-	queries        *query.Handler
-	spellings      *naming.Names
-	router         *route.Router
-	peers          *route.Service
-	toolWaits      httpapi.ToolWaits
-	census         *census.Census
-	admin          *admin.Admin
-	splitter       *split.Splitter
-	disk           *diskMonitor
-	admission      *admissionControl
-	reclaimer      atomic.Pointer[spillReclaimer] // nil until the disk tasks run
-	copyBytes      atomic.Int64                   // see measureCopyBytes
-	stoppedByDisks atomic.Bool                    // see nameFullDisks
-	startedEngine  atomic.Pointer[cluster.Engine] // for callbacks of the stores, which are opened before the engine
-	changed        chan struct{}                  // wakes reconcileLoop after a change of leadership or of meta
-	targetLevel    uint32                         // feature level of a new cluster, and after an upgrade
-	resigned       atomic.Bool                    // the node is stopping and gives up its leaderships
-	metaCurrent    atomic.Bool                    // see caughtUp
-	background     context.Context                // of the tasks
-	stopTasks      context.CancelFunc
-	logOutput      *LossyWriter // may be nil
-	health         *api.Health
+	cfg           *config.Config
+	logger        *slog.Logger
+	events        *eventRecorder
+	security      *security
+	stores        *stores
+	clock         *logclock.Clock
+	member        *member.Member
+	meta          *meta.Store
+	calls         *meta.Calls
+	engine        *cluster.Engine
+	relay         *actors.Relay
+	delivery      *delivery.Service
+	queries       *query.Handler
+	spellings     *naming.Names
+	router        *route.Router
+	peers         *route.Service
+	toolWaits     httpapi.ToolWaits
+	census        *census.Census
+	admin         *admin.Admin
+	splitter      *split.Splitter
+	disk          *diskMonitor
+	admission     *admissionControl
+	reclaimer     atomic.Pointer[spillReclaimer] // nil until the disk tasks run
+	copyBytes     atomic.Int64                   // see measureCopyBytes
+	disksFull     atomic.Bool                    // see nameFullDisks
+	startedEngine atomic.Pointer[cluster.Engine] // for callbacks of the stores, which are opened before the engine
+	changed       chan struct{}                  // wakes reconcileLoop after a change of leadership or of meta
+	targetLevel   uint32                         // feature level of a new cluster, and after an upgrade
+	resigned      atomic.Bool                    // the node is stopping and gives up its leaderships
+	metaCurrent   atomic.Bool                    // see caughtUp
+	background    context.Context                // of the tasks
+	stopTasks     context.CancelFunc
+	logOutput     *LossyWriter // may be nil
+	health        *api.Health
 
 	ready          *readyMonitor               // set before the API is served
 	outageAccepted atomic.Bool                 // the start no longer waits for leaders: see startDuringOutage
