@@ -27,8 +27,8 @@ func (m *Machine) noteLowered(ns *state.Namespace) {
 // noteLoweredInCluster is noteLowered for a change of the cluster's backlog limits.
 func (m *Machine) noteLoweredInCluster() {
 	note := func(ns *state.Namespace) {
-		if ns.Counts.Packets() > 0 {
-			m.noteLowered(ns)
+		if ns.Counts.Packets() > 0 && !ns.IsDropped() {
+			m.noteLowered(m.state.FindNamespace(ns.Cfg.ID)) // ns may be a read-only copy
 		}
 	}
 	note(&m.state.DefaultNamespace)

@@ -102,27 +102,33 @@ func TestLoweringTheDiskLimitDoesNotStopWorkers(t *testing.T) {
 
 func TestLoweringABacklogLimitDoesNotStopWorkers(t *testing.T) {
 	fromWorker := string(testkit.Must(proto.Marshal(&waystationv1.CodePacket{Content: []byte("x"), FromWorker: true})))
-	for name, lower := range map[string]func(c *testCluster){
-		"packets": func(c *testCluster) { c.do(setNamespaceOf(0, 1, Limits{BacklogPackets: 3})) },
-		"bytes":   func(c *testCluster) { c.do(setNamespaceOf(0, 1, Limits{BacklogBytes: 3 * uint64(len(fromWorker))})) },
-		"the cluster's": func(c *testCluster) {
-			cfg := c.first().Config()
-			cfg.Version, cfg.BacklogPackets = cfg.Version+1, 3
-			c.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
-		},
-	} {
-		c := newClusterAt(t, LevelProgress, nil)
-		c.do(setGroupIn(0, 1, nil))
-		send := func() int {
-			for range 10 {
-				c.do(publishOf("r", packet(fromWorker)))
+	for _, id := range []namespace.ID{namespace.Default, 7} {
+		for name, lower := range map[string]func(c *testCluster){
+			"packets": func(c *testCluster) { c.do(setNamespaceOf(id, 2, Limits{BacklogPackets: 3})) },
+			"bytes":   func(c *testCluster) { c.do(setNamespaceOf(id, 2, Limits{BacklogBytes: 3 * uint64(len(fromWorker))})) },
+			"the cluster's": func(c *testCluster) {
+				cfg := c.first().Config()
+				cfg.Version, cfg.BacklogPackets = cfg.Version+1, 3
+				c.do(func(e *EntryBuilder) { e.AddConfigure(&cfg) })
+			},
+		} {
+			c, repo := newClusterAt(t, LevelProgress), id.Qualify("r")
+			c.do(together(setNamespaceOf(id, 1, Limits{}), setGroupIn(id, 1, nil)))
+			c.do(backfillOf(1, 10))
+			send := func() int {
+				for range 10 {
+					c.do(publishOf(repo, packet(fromWorker)))
+				}
+				return len(c.retainedSeqs(repo))
 			}
-			return len(c.retainedSeqs("r"))
+			send()
+			for other := namespace.ID(10); other < 20; other++ { // so that small caches drop the namespace
+				c.do(setNamespaceOf(other, 1, Limits{}))
+			}
+			lower(c)
+			testkit.Equal(t, "stored after lowering "+name, send(), 13)
+			c.complete(1, repo, 13)
+			testkit.Equal(t, "stored once the backlog has been empty", send(), 6)
 		}
-		send()
-		lower(c)
-		testkit.Equal(t, "stored after lowering "+name, send(), 13)
-		c.complete(1, "r", 13)
-		testkit.Equal(t, "stored once the backlog has been empty", send(), 6)
 	}
 }
