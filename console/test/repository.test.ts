@@ -175,6 +175,7 @@ test("the page draws only a small part of 8 MiB, of whatever shape", async (t) =
     assert.ok(drawn.elements < 2000 && drawn.text < 20_000, JSON.stringify(drawn));
   }
   await page.getByRole("spinbutton").fill("20972");
+  for (let i = 0; i < 2; i++) await page.waitForResponse(/\/v1\/repos\/huge/); // refreshes must keep the typed number
   await page.keyboard.press("Enter");
   await viewer(page).locator(`[data-line="${size}"]`).waitFor();
   await page.reload();

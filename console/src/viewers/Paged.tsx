@@ -15,6 +15,7 @@ interface Props {
 export function Paged({ label, pages, follow, children }: Props) {
   const [chosen, setChosen] = useState<number>();
   const page = Math.min(chosen ?? (follow ? pages : 0), pages - 1);
+  const [typed, setTyped] = useState<string>(); // a refresh of the page must not replace a number that is not confirmed yet
   const box = useRef<HTMLDivElement>(null);
   const atEnd = useRef(true);
   useLayoutEffect(() => box.current!.scrollTo(0, 0), [chosen]);
@@ -22,7 +23,10 @@ export function Paged({ label, pages, follow, children }: Props) {
     if (follow && chosen === undefined && atEnd.current) box.current!.scrollTo(0, box.current!.scrollHeight);
   });
 
-  const go = (to: number) => setChosen(follow && to >= pages - 1 ? undefined : Math.max(0, Math.min(Math.floor(to) || 0, pages - 1)));
+  const go = (to: number) => {
+    setTyped(undefined);
+    setChosen(follow && to >= pages - 1 ? undefined : Math.max(0, Math.min(Math.floor(to) || 0, pages - 1)));
+  };
   const onScroll = () => {
     const { scrollTop, clientHeight, scrollHeight } = box.current!;
     atEnd.current = scrollTop + clientHeight > scrollHeight - 8;
@@ -38,8 +42,16 @@ export function Paged({ label, pages, follow, children }: Props) {
             Previous
           </button>
           <label>
-            Page <input type="number" min={1} max={pages} value={page + 1} onChange={(e) => go(e.currentTarget.valueAsNumber - 1)} /> of{" "}
-            {count(pages)}
+            Page{" "}
+            <input
+              type="number"
+              min={1}
+              max={pages}
+              value={typed ?? page + 1}
+              onInput={(e) => setTyped(e.currentTarget.value)}
+              onChange={(e) => go(e.currentTarget.valueAsNumber - 1)}
+            />{" "}
+            of {count(pages)}
           </label>
           <button type="button" disabled={page === pages - 1} onClick={() => go(page + 1)}>
             Next
