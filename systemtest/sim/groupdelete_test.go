@@ -52,6 +52,13 @@ func (d *partitionLeader) dropDeletedGroups() {
 	}
 }
 
+// deletedLease names an ended lease of a deleted group. The record of a finished repository outlives the group. So if the group is
+// created again under its id, a repetition of that lease's settlement may still be answered as one.
+type deletedLease struct {
+	laneKey
+	token repository.Token
+}
+
 // recordDroppedGroup removes a deleted group from the model. If a worker that has not learned of
 // the deletion creates the group again, it counts as a new group.
 func (t *groupModel) recordDroppedGroup(w *world, id repository.GroupID) {
@@ -63,6 +70,9 @@ func (t *groupModel) recordDroppedGroup(w *world, id repository.GroupID) {
 			for _, h := range x.held {
 				h.ended = h.ended || h.lane == l
 			}
+		}
+		for token, how := range l.endedLeases {
+			t.leasesOfDeleted[deletedLease{key, token}] = how
 		}
 		delete(t.lanes, key)
 	}

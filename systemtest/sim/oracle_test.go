@@ -51,6 +51,8 @@ type groupModel struct {
 
 	seal sealModel
 
+	leasesOfDeleted map[deletedLease]endedLease
+
 	forgottenSeq repository.Seq // the highest sequence that any forgotten repository had; used from feature level 13 on
 }
 
@@ -74,6 +76,8 @@ func newOracle(w *world) *oracle {
 
 func newGroupModel(first uint64) *groupModel {
 	return &groupModel{
+		leasesOfDeleted: map[deletedLease]endedLease{},
+
 		first: first, kv: map[string]string{}, leaders: map[uint64]int{}, logged: map[[2]uint64]uint64{}, onceDurable: map[[2]uint64]bool{},
 		repos: map[string]*repoModel{}, managed: newManagedModel(),
 		lanes: map[laneKey]*laneModel{}, consumers: map[repository.GroupID]repository.GroupConfig{},

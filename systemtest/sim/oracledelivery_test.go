@@ -245,6 +245,9 @@ func (t *groupModel) checkSettlement(w *world, part repository.PartitionID, s *r
 	l := t.lane(s.Group, repo)
 	if l.token == 0 || s.Token != l.token {
 		f, known := l.endedLeases[s.Token]
+		if !known && isUnordered(repo) {
+			f, known = t.leasesOfDeleted[deletedLease{laneKey{s.Group, repo}, s.Token}]
+		}
 		switch {
 		case s.Late && t.consumers[s.Group].LateDone:
 			t.checkLate(w, s, out)

@@ -60,7 +60,7 @@ func (o *oracle) recordSeal(g *raftGroup) {
 func (t *groupModel) childModel(id partition.ID, owns func(repo string) bool) *groupModel {
 	c := newGroupModel(t.seal.index)
 	c.applied, c.timeMs, c.forgottenSeq = []appliedEntry{{}}, t.timeMs, t.forgottenSeq
-	c.level, c.instantFrom = t.level, t.instantFrom
+	c.level, c.instantFrom, c.leasesOfDeleted = t.level, t.instantFrom, maps.Clone(t.leasesOfDeleted)
 	c.repos, c.lanes, c.consumers = maps.Clone(t.repos), maps.Clone(t.lanes), maps.Clone(t.consumers)
 	maps.DeleteFunc(c.repos, func(repo string, _ *repoModel) bool { return !owns(repo) })
 	maps.DeleteFunc(c.lanes, func(k laneKey, _ *laneModel) bool { return !owns(k.repo) })

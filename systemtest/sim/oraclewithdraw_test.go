@@ -21,6 +21,10 @@ func (e *entryCheck) withdraw(x *repository.Withdraw, erase bool) {
 	c := e.claimOn(groups, r, x.Seq, e.index)
 	copies := e.waitingCopies(groups, r, x.Seq)
 	skipped, sought := e.pendingFate(groups, r, x.Seq)
+	// The model knows only what is stored after the entry, so it misses that a group of this same entry has taken the packet.
+	takenByNew := slices.ContainsFunc(groups, func(g *consumerModel) bool {
+		return g.since == e.index && slices.Contains(out.Groups, e.consumers[g.id].Name)
+	})
 	w.trace("%s withdrawn: %+v", p, *out)
 	switch first := out.Cancelled && !f.cancelled; {
 	case out.Tag != x.Tag || out.Seq != x.Seq || erase && out.Index == 0:
@@ -29,7 +33,7 @@ func (e *entryCheck) withdraw(x *repository.Withdraw, erase bool) {
 		w.violate("%s waits after a redrive, and is not cancelled", p)
 	case first && !erase && copies == unclaimed && (!f.stored || c == unclaimed && f.passed && !f.orphaned && !e.isOverdue(r, x.Seq)):
 		w.violate("%s is cancelled after all groups have settled it", p)
-	case first && !erase && copies == unclaimed && c != waiting && skipped && !sought:
+	case first && !erase && copies == unclaimed && c != waiting && skipped && !sought && !takenByNew:
 		w.violate("%s is cancelled after a purge has taken it from its last group", p)
 	case !out.Cancelled && f.stored && !e.isOverdue(r, x.Seq) && (c >= held || !f.taken && !skipped && e.stored[repo][x.Seq]):
 		w.violate("%s waits, and is not cancelled", p)
