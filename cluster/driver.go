@@ -130,6 +130,9 @@ func (d *raftDriver) runGroup(g *raftGroup) {
 	if len(d.in.confChanges) > 0 || d.in.transferTo != 0 {
 		d.proposeConfChanges(g, &d.in)
 	}
+	for _, id := range g.core.ExpireReads() {
+		g.readRounds.failOne(id, ErrNotLeader)
+	}
 	d.startReadRound(g, &d.in)
 	if d.in.truncateTo > 0 {
 		d.truncate(g, d.in.truncateTo, d.in.truncateFloor)
@@ -294,9 +297,7 @@ func (d *raftDriver) startReadRound(g *raftGroup, in *groupInput) {
 	id := g.readRounds.begin(in.reads)
 	clear(in.reads)
 	if err := g.core.ReadIndex(id); err != nil {
-		for _, done := range g.readRounds.end(id) {
-			done(0, err)
-		}
+		g.readRounds.failOne(id, err)
 	}
 }
 

@@ -212,7 +212,7 @@ func (e *Engine) Propose(g storage.RaftGroupID, term uint64, data []byte, done f
 
 // ReadIndex calls done with the applied index once this replica has applied everything that group g
 // had committed at the time of the call. The error is ErrNotLeader if another replica must be
-// asked. The quorum round that confirms the leadership starts after the call; all queued calls
+// asked, or if this leader cannot commit its first entry. The quorum round that confirms the leadership starts after the call; all queued calls
 // share one round. The rules for done are those of Propose.
 func (e *Engine) ReadIndex(g storage.RaftGroupID, done func(index uint64, err error)) {
 	gr := e.group(g)

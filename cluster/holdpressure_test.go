@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"errors"
 	"sync"
 	"testing"
 
@@ -87,6 +88,31 @@ func TestFullFollower(t *testing.T) {
 	full.Delete(follower.log)
 	eventually(t, "the follower to catch up", func() bool { return follower.engine.Status(0).Last >= last })
 	c.agree()
+}
+
+// A leader that is elected while the other disks are full cannot commit its first entry, although its heartbeats are answered.
+func TestReadFailsAtALeaderThatCannotCommit(t *testing.T) {
+	var full sync.Map // node → true
+	c := newTestCluster(t, func(cfg *cluster.Config) {
+		cfg.DiskFull = func() bool { _, ok := full.Load(cfg.Log); return ok }
+	}).growToThree()
+	c.propose(1)
+	c.agree()
+	k, _ := c.leader()
+	next := k%3 + 1
+	full.Store(c.nodes[k].log, true)
+	full.Store(c.nodes[next%3+1].log, true)
+	eventually(t, "the node with room to be elected", func() bool {
+		for _, n := range c.nodes {
+			_ = n.engine.TransferLeader(0, c.ids[next]) // only the leader accepts this
+		}
+		return c.nodes[next].engine.Status(0).Leader == c.ids[next]
+	})
+	if r := c.nodes[next].readIndex(0); !errors.Is(r.err, cluster.ErrNotLeader) {
+		t.Errorf("read: %v", r.err)
+	}
+	full.Clear()
+	eventually(t, "a read", func() bool { k, _ := c.leader(); return c.nodes[k].readIndex(0).err == nil })
 }
 
 // Reports of lost messages are accepted at any time and for any replica.

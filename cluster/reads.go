@@ -28,13 +28,16 @@ func (r *readRounds) end(id uint64) []func(uint64, error) {
 	return dones
 }
 
+func (r *readRounds) failOne(id uint64, err error) {
+	for _, done := range r.end(id) {
+		done(0, err)
+	}
+}
+
 // fail fails all open rounds, in no particular order.
 func (r *readRounds) fail(err error) {
-	for id, dones := range r.rounds {
-		delete(r.rounds, id)
-		for _, done := range dones {
-			done(0, err)
-		}
+	for id := range r.rounds {
+		r.failOne(id, err)
 	}
 }
 

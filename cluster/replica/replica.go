@@ -24,8 +24,9 @@ type Replica struct {
 	leadership     Leadership
 	// termStart is the index of the first entry of this replica's term, while it leads.
 	termStart uint64
-	// pendingReads wait until termStart is committed.
+	// pendingReads wait until termStart is committed. The first of them arrived at the tick pendingSince.
 	pendingReads []uint64
+	pendingSince uint64
 	// outbox holds the messages for the next Jobs.Send.
 	outbox []*pb.Message
 	// delayedAppends holds appends without entries, at most one per peer. See sendNowOrDelay.
@@ -150,14 +151,29 @@ func (r *Replica) TransferLeader(to storage.ReplicaID) error {
 
 // ReadIndex requests a read that sees every entry committed so far. The read appears in Jobs.Reads
 // under id. It never appears if the leadership is lost, so the caller must fail its open reads on
-// Jobs.LeadershipChange.
+// Jobs.LeadershipChange, and those that ExpireReads returns.
 func (r *Replica) ReadIndex(id uint64) error {
 	if r.rn.BasicStatus().RaftState != raft.StateLeader {
 		return ErrNotLeader
 	}
+	if len(r.pendingReads) == 0 {
+		r.pendingSince = r.ticks
+	}
 	r.pendingReads = append(r.pendingReads, id)
 	r.releaseReads()
 	return nil
+}
+
+// pendingReadTimeouts is how many election timeouts a read waits for its leader's first entry to be committed.
+const pendingReadTimeouts = 10
+
+// ExpireReads gives up the reads that have waited too long for this leader's first entry, and returns their ids. Followers on
+// full disks answer heartbeats but accept no entries, so a leader can stay in office without ever committing.
+func (r *Replica) ExpireReads() (ids []uint64) {
+	if len(r.pendingReads) > 0 && r.ticks-r.pendingSince >= uint64(pendingReadTimeouts*r.cfg.ElectionTicks) {
+		ids, r.pendingReads = r.pendingReads, nil
+	}
+	return ids
 }
 
 // Step processes a message from another replica of the group and takes ownership of it. Snapshot

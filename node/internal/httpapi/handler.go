@@ -45,6 +45,8 @@ type Config struct {
 	BodyBytes int64
 	// ContentLimit returns the size of the largest content that a namespace accepts. It must not block, and may be nil.
 	ContentLimit func(namespace string) int
+	// AddCause may return a copy of an error that also names its probable cause. It must not block, and may be nil.
+	AddCause func(*refuse.Refusal) *refuse.Refusal
 	// Integrations serve on this port, beside the node's own API.
 	Integrations plug.Integrations
 	// WebhookSecrets names headers and URL parameters of webhooks that are never stored, in
@@ -154,6 +156,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		discardBody(r)
 		e := api.ErrorOf(err)
+		if h.cfg.AddCause != nil {
+			e = h.cfg.AddCause(e)
+		}
 		h.beginError(w, e)
 		h.writeMessage(w, api.HTTPStatus(e), apijson.Options{Error: api.ErrorProto(e)}, nil)
 	}

@@ -36,16 +36,27 @@ func (n *node) checkFullMajorities() {
 	n.disksFull.Store(slices.ContainsFunc(n.relay.Partitions(), func(p *actors.Partition) bool { return n.fullMajorityRefusal(p.ID()) != nil }))
 }
 
-// nameFullDisks is a gRPC interceptor. While full disks stop any partition, it adds that to the errors of an outage.
+// withFullDisks returns a refusal with the probable cause added, if it reports an outage while full disks stop any partition.
+// Otherwise it returns the refusal itself.
+func (s *apiServers) withFullDisks(r *refuse.Refusal) *refuse.Refusal {
+	outage := r.Code == refuse.CodeUnavailable || r.Code == refuse.CodeUnknown
+	if n := s.start.opened.Load(); !outage || n == nil || !n.disksFull.Load() || strings.Contains(r.Message, fullMajorityText) {
+		return r
+	}
+	named := *r
+	named.Message += ". Probable cause: " + fullMajorityText
+	return &named
+}
+
+// nameFullDisks is withFullDisks as a gRPC interceptor.
 func (s *apiServers) nameFullDisks(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	err := handle(srv, stream)
-	if n := s.start.opened.Load(); err == nil || n == nil || !n.disksFull.Load() {
-		return err
+	if err == nil {
+		return nil
 	}
-	r := *api.ErrorOfCall(err)
-	if r.Code != refuse.CodeUnavailable && r.Code != refuse.CodeUnknown || strings.Contains(r.Message, fullMajorityText) {
-		return err
+	r := api.ErrorOfCall(err)
+	if named := s.withFullDisks(r); named != r {
+		return api.GRPCError(named)
 	}
-	r.Message += ". Probable cause: " + fullMajorityText
-	return api.GRPCError(&r)
+	return err
 }

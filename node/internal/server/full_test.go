@@ -135,6 +135,10 @@ func TestCommandsNameFullDisksThatStopAPartition(t *testing.T) {
 		_, err := first.rpc.Pull(t.Context(), &waystationv1.PullRequest{Group: "new"})
 		return strings.Contains(fmt.Sprint(err), "Probable cause: too many nodes have a full disk")
 	})
+	await(t, "the same over HTTP", func() bool {
+		_, answer := first.request("POST", "/v1/groups/new/pull", "{}")
+		return strings.Contains(string(answer), "Probable cause: too many nodes have a full disk")
+	})
 	free.Store(1 << 30)
 	first.take("ci", 1, "") // the refused erase has had no effect
 }

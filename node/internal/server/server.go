@@ -279,7 +279,7 @@ func (in *instance) httpHandler(calls *api.Calls) http.Handler {
 	c.TrustedOrigins, _ = in.cfg.Security.Origins() // Validate has checked them
 	if calls != nil {
 		c.ToolWaits, c.CancelToolCall = &in.node.toolWaits, in.node.cancelToolCall
-		c.Registerer, c.ContentLimit = in.registry, in.node.admin.Namespaces.ContentLimit
+		c.Registerer, c.ContentLimit, c.AddCause = in.registry, in.node.admin.Namespaces.ContentLimit, in.servers.withFullDisks
 	}
 	if in.cfg.Console {
 		c.Console = console.Embedded()
