@@ -28,7 +28,7 @@ func newMemberState() memberState {
 // the map has taken away. seed selects the deletion step at which the node crashes, if any.
 func (l *process) reconcile(seed uint64) bool {
 	v := l.store.View()
-	if l.toldRemoved {
+	if l.toldRemoved || l.connectionIsRefused() {
 		l.leave()
 		return true
 	}
@@ -57,6 +57,17 @@ func (l *process) reconcile(seed uint64) bool {
 		}
 	}
 	return l.announce(v) || did
+}
+
+// connectionIsRefused stands in for the transport, which connects to other members even without raft messages.
+// That matters only to a learner of meta: it never campaigns, so no message of its own can be refused.
+func (l *process) connectionIsRefused() bool {
+	if g := l.group(meta.MetaGroup); g == nil || g.conf.Votes(g.replica) {
+		return false
+	}
+	return slices.ContainsFunc(l.w.nodes[1:], func(n *node) bool {
+		return n.proc != nil && n.proc != l && !l.w.linkDown[l.w.linkIndex(l.id, n.id)] && n.proc.refusesRemoved(l.id)
+	})
 }
 
 // leave permanently stops a node that the cluster has removed.
