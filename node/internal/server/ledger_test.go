@@ -164,7 +164,8 @@ func (b *packetLedger) audit(n *node) (damage map[string]error) {
 		}
 	}
 	await(n.t, "all packets to be worked off", func() bool {
-		if err := b.work(ctx, n, 1024); err != nil && status.Code(err) != codes.Unavailable {
+		// If damage stops the node or a partition during a call, the call's outcome is unknown.
+		if err := b.work(ctx, n, 1024); err != nil && status.Code(err) != codes.Unavailable && status.Code(err) != codes.Unknown {
 			n.t.Errorf("work: %v", err)
 		}
 		for _, repo := range b.names() {
