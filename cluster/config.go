@@ -45,7 +45,7 @@ type Config struct {
 	// Clock returns log time in milliseconds since the Unix epoch. It must never decrease, must be
 	// safe for concurrent use and must not block.
 	Clock func() int64
-	// Fatal is called at most once, when a write to the log or a flush of the state has failed or
+	// Fatal is called at most once, when the disk has failed, or a write to the log
 	// hangs. It should end the process. It may run on one of the engine's goroutines, so it must
 	// not wait for Stop.
 	Fatal func(error)

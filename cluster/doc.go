@@ -84,10 +84,11 @@
 // returns the error, so that the process exits with a failure. The stores report their own failures, such as a failed
 // background flush, to the same callback.
 //
-// Engine.fatal is called in three more cases. First, the truncator cannot flush the state. Second, a sync fails while a
-// replica is created, removed or replaced by a snapshot. Third, one write takes longer than Config.SyncLimit
-// (ticker.checkLogWriter). A node with a hung disk still sends heartbeats, so its followers would not replace it as
-// leader. The node therefore transfers its leaderships much earlier, after the time Config.HandoverAfter.
+// Engine.fatal is called in four more cases. First, the truncator cannot flush the state. Second, a sync fails while a
+// replica is created, removed or replaced by a snapshot. Third, a replica stops because the disk fails a read.
+// Fourth, one write takes longer than Config.SyncLimit (ticker.checkLogWriter). A node with a hung disk still sends
+// heartbeats, so its followers would not replace it as leader. The node therefore transfers its leaderships much
+// earlier, after the time Config.HandoverAfter.
 //
 // # Other failures stop one replica
 //

@@ -172,8 +172,8 @@ func (e *Engine) shutdown() {
 	}
 }
 
-// fatal stops all replicas and calls Config.Fatal, which ends the process. It is called when an
-// fsync has failed or hangs. Only the first call has an effect. Nothing is acknowledged afterwards.
+// fatal stops all replicas and calls Config.Fatal, which ends the process. It is called when the
+// disk has failed or hangs. Only the first call has an effect. Nothing is acknowledged afterwards.
 func (e *Engine) fatal(err error) {
 	if !e.failed.CompareAndSwap(false, true) {
 		return

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -205,6 +206,21 @@ func TestApplyErrorStopsOneReplica(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A replica that a failed read has stopped would stay down although the disk works again, so the process ends.
+func TestFailedReadOfAReplicaIsFatal(t *testing.T) {
+	n := openStores(t, vfs.NewMem())
+	testkit.NoError(t, n.add(0))
+	n.toys[0].before = func(e storage.Entry) error {
+		if e.Index == cluster.FirstIndex+1 {
+			return fmt.Errorf("read state: %w", syscall.EIO)
+		}
+		return nil
+	}
+	n.engine.Start()
+	n.propose(0, n.leader(0), packet(1, 0))
+	testkit.IsError(t, "the cause", n.wantFatal(), syscall.EIO)
 }
 
 func TestQuarantine(t *testing.T) {

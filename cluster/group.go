@@ -295,6 +295,9 @@ func (g *raftGroup) fail(err error) {
 	g.confirmedReads.fail(g.stoppedErr())
 	// The driver owns the open read rounds. Schedule the group so that the driver fails them.
 	g.driver.schedule(g)
+	if storage.IsDiskFailure(err) {
+		e.fatal(err) // the disk may work again soon, but only a restart starts the replica
+	}
 }
 
 // failRequests fails the requests in an input that the driver will not process. Requests that were

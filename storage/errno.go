@@ -15,6 +15,9 @@ func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || err != nil && vfs.IsNoSpaceError(err)
 }
 
+// IsDiskFailure reports whether err means that the disk did not answer a read or write, without a sign that data is damaged.
+func IsDiskFailure(err error) bool { return isSectorError(err) && !errors.Is(err, ErrCorrupt) }
+
 // isSectorError reports whether a read failed because the data on disk is unreadable, and not
 // because a resource ran out.
 func isSectorError(err error) bool {
