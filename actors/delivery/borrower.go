@@ -118,7 +118,6 @@ type borrowStep struct {
 	keep     repository.Amount
 	request  lease.ShareRequest
 	wait     time.Duration
-	excess   bool // true if the share exceeds a limit in this partition's copy of the settings
 	reports  bool // true if the request needs a lease.Report
 	idle     bool // true if the partition has no share and no lane waits for share
 }
@@ -145,8 +144,9 @@ func (b *borrower) run() {
 			b.mu.Lock()
 			b.core.GaveBack()
 			b.mustCall = true
+			pause := b.core.LoansGoUnused()
 			b.mu.Unlock()
-			if step.excess { // pause, because a home that still has the old limit would lend the same share again at once
+			if pause {
 				cadence.Sleep(b.ctx, repeatDelay)
 			}
 			if err == nil {
@@ -189,9 +189,6 @@ func (b *borrower) plan(call *homeCall, ready bool) (step borrowStep, err error)
 		b.core.Serve(&a, now)
 		step.keep, step.giveBack = b.core.GiveBack(&a, ready, now)
 		step.request, step.wait = b.core.Request(&a), b.core.NextCheck(&a, nowMs)
-		for r, limit := range a.Limit {
-			step.excess = step.excess || limit > 0 && a.Share[r] > limit
-		}
 		step.idle = step.request.Last && b.core.Waiting().Repo == ""
 		b.mustCall = exists && (b.mustCall || !step.request.Last)
 		if h := a.Loan.Hold; h.Resumes > b.spread.Resumes || a.Held && (h.Epoch != b.spread.Epoch || h.UntilMs > b.spread.UntilMs) {

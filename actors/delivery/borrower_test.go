@@ -162,6 +162,30 @@ func TestPartitionWithALowerLimitThanItsHomeWritesLittle(t *testing.T) {
 	})
 }
 
+// The home lends the rate, but says that nothing may be used while a new limit is exceeded. The partition does not know that limit yet.
+func TestPartitionThatLacksAnExceededLimitWritesLittle(t *testing.T) {
+	withLimits(t, time.Millisecond, perMinute(50), func(t *testing.T, d *deliveryHarness) {
+		c, _ := d.groups.Group("g")
+		home := c.Pool().Home(8)
+		busy, late := d.reposIn(home, 3), d.reposIn((home+1)%8, 1)[0]
+		for _, repo := range busy {
+			d.send(repo, 1)
+		}
+		w := d.open(SessionConfig{Credit: 10})
+		actorstest.Pass(time.Second)
+		c.MaxInFlight, c.Version = 1, c.Version+1
+		d.command(d.partition(busy[0]), func(e *repository.EntryBuilder) { e.AddSetGroup(&c) })
+		actorstest.Pass(3 * time.Second)
+		d.send(late, 1)
+		before := d.entries()
+		actorstest.Pass(time.Second)
+		if n := d.entries() - before; n > 100 {
+			t.Errorf("%d entries in a simulated second", n)
+		}
+		testkit.Equal(t, "packets", len(w.workFor(5*time.Second)), 4)
+	})
+}
+
 func TestSlotsMoveBetweenPartitionsInTurn(t *testing.T) {
 	withLimits(t, time.Millisecond, func(c *repository.GroupConfig) { c.MaxInFlight = 2 }, func(t *testing.T, d *deliveryHarness) {
 		for p := range repository.PartitionID(8) {

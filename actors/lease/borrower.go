@@ -13,6 +13,8 @@ const (
 	// lanes are ready, it keeps the loan for the time keepReady, because those lanes will use it as soon as a worker is free.
 	keepIdle  = time.Second
 	keepReady = 10 * time.Second
+	// maxUnusedLoans is how many loans in a row may pass without a grant before LoansGoUnused reports it.
+	maxUnusedLoans = 3
 )
 
 // Borrower manages one partition's "share": its part of a group's cluster-wide limits. The share is borrowed from another partition, the
@@ -29,6 +31,7 @@ type Borrower struct {
 	returning repository.Amount // share that is being returned to the home
 	turn      repository.Amount // unused share that was lent for a ticket; the cap does not apply to this share
 	overdrawn bool              // copied from the home's last answer
+	unused    int               // the loans since the last grant
 
 	waiting, served Claim
 	servedAmong     [repository.Priorities]int // the priorities that were ready when the lane was served
@@ -128,7 +131,7 @@ func (b *Borrower) Reserve(a *repository.Allowance, c Claim, now time.Duration) 
 		b.recent[r] += charge[r]
 		b.turn[r] = minus(b.turn[r], charge[r])
 	}
-	b.usedAt, b.lastCost = now, c.Cost
+	b.usedAt, b.lastCost, b.unused = now, c.Cost, 0
 	return int(n), charge
 }
 
@@ -215,6 +218,9 @@ func (b *Borrower) Answered(a *repository.Allowance, q *ShareRequest, x *ShareAn
 		b.turn = b.served.need(a)
 	}
 	b.cap, b.byPriority, b.overdrawn = x.Cap, x.ByPriority, x.Overdrawn
+	if a.Loan.Lent != q.Loan.Lent {
+		b.unused++
+	}
 	if b.waiting.Repo == "" || q.Ticket != b.ticket {
 		return
 	}
@@ -272,6 +278,10 @@ func (b *Borrower) GiveBack(a *repository.Allowance, ready bool, now time.Durati
 	}
 	return keep, due
 }
+
+// LoansGoUnused reports whether the home keeps lending what this partition cannot use. That happens while only one of them has
+// applied new limits. The caller must then pause after it has returned a loan, or the home would lend it again at once.
+func (b *Borrower) LoansGoUnused() bool { return b.unused > maxUnusedLoans }
 
 // GaveBack records that the command requested by GiveBack has ended.
 func (b *Borrower) GaveBack() { b.returning = repository.Amount{} }
