@@ -14,14 +14,14 @@ type renewRequest struct {
 	index     int
 	lane      laneKey
 	token     repository.Token
-	l         *openLease // nil if the lease had ended when a separate renewal arrived
+	l         *openLease // nil if the lease had ended when the renewal arrived
 	arrivedMs int64      // wall clock; the promised time counts from here
 
 	hasLength bool
 	length    time.Duration
 	seq       repository.Seq
 	separate  bool            // the packet returns at its own time: see renew_separate.go
-	refusal   *refuse.Refusal // set when its round begins, like logged
+	refusal   *refuse.Refusal // set on arrival, or when its round begins
 	logged    *loggedRenewal  // nil: the lease has no stored end
 }
 
@@ -84,8 +84,7 @@ func (pl *partitionLeader) queueRenewal(g repository.GroupID, x *LeaseRef, r ren
 	if l := pl.leases[r.lane]; l != nil && l.token == x.Token && !l.expiring {
 		r.l = l
 	} else if !r.separate {
-		defer pl.mu.Unlock()
-		return pl.staleRefusalLocked(r.lane, x.Token)
+		r.refusal = pl.staleRefusalLocked(r.lane, x.Token) // needs a round too, because a newer leader may know the lease
 	}
 	first := len(pl.queuedRenewals) == 0
 	pl.queuedRenewals = append(pl.queuedRenewals, r)
@@ -192,7 +191,7 @@ func (pl *partitionLeader) applyRenewal(r *renewRequest) (expiresMs int64, refus
 	pl.mu.Lock()
 	if !pl.isOpenLocked(l) {
 		defer pl.mu.Unlock()
-		return 0, pl.staleRefusalLocked(l.key(), l.token)
+		return 0, pl.endedRefusalLocked(l)
 	}
 	pl.deadlines.Set(&l.deadline, l.restart(pl.service.mono()))
 	pl.mu.Unlock()

@@ -53,6 +53,7 @@ func (pl *partitionLeader) moveEndsLocked(round []renewRequest, now time.Duratio
 	var ready []*loggedRenewal // these commands change no time in memory
 	for i := range round {
 		switch r := &round[i]; {
+		case r.refusal != nil:
 		case r.separate && (r.l == nil || !pl.isOpenLocked(r.l)):
 			r.l, r.logged = nil, hiddenRenewal(r)
 			ready = append(ready, r.logged)

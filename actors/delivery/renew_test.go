@@ -117,6 +117,24 @@ func TestRenewalThatIsNotConfirmed(t *testing.T) {
 	})
 }
 
+// A former leader that was paused does not know the leases of its successor. If it called one stale, the worker would drop its work.
+func TestUnknownLeaseIsStaleOnlyAtAConfirmedLeader(t *testing.T) {
+	actorstest.Bubble(t, func(t *testing.T) {
+		d := newDeliveryHarness(t, nil)
+		d.send("r", 1)
+		w := d.open(SessionConfig{Credit: 10})
+		newer := refOf(&w.want(1, "[1]")[0])
+		newer.Token++
+		release := d.tap("r").holdBarriers()
+		r := w.renew(newer)
+		actorstest.Pass(time.Second)
+		release(refuse.NotLeader)
+		if x, ok := r.answer(0); !ok || x.Refusal == nil || x.Refusal.Code != refuse.CodeUnavailable {
+			t.Errorf("got %+v, %v", x, ok)
+		}
+	})
+}
+
 // A barrier of an earlier leadership confirms nothing in the next one.
 func TestRenewalOfALaterTerm(t *testing.T) {
 	actorstest.Bubble(t, func(t *testing.T) {
