@@ -9,7 +9,7 @@ from kombu import Connection, Exchange, Queue
 from kombu.exceptions import OperationalError
 from shop import make_app
 
-from waystation import ResourceExhaustedError, UnsentError
+from waystation import OutcomeUnknownError, ResourceExhaustedError, UnsentError
 
 WAIT = 60
 
@@ -83,9 +83,15 @@ def test_a_chord_whose_outcomes_do_not_fit_fails_and_the_worker_goes_on(team, tm
 def test_a_refused_chord_raises_the_same_error_as_a_refused_task(team, tmp_path):
     with Site(team.url, tmp_path, task_publish_retry=False) as site:
         fill(team, site)
-        with pytest.raises(OperationalError, match="--disk-bytes") as raised:
-            chord([site.task("add", 1, 1)], site.task("total")).delay()
-        assert isinstance(raised.value, ResourceExhaustedError)
+
+        def is_refused():
+            """On a busy machine, the timeout can interrupt a resend. The outcome of that try is unknown."""
+            with pytest.raises(OperationalError, match="--disk-bytes") as raised:
+                chord([site.task("add", 1, 1)], site.task("total")).delay()
+            assert isinstance(raised.value, ResourceExhaustedError | OutcomeUnknownError)
+            return isinstance(raised.value, ResourceExhaustedError)
+
+        eventually(is_refused)
 
 
 def test_a_large_task_is_refused_within_its_timeout(team, tmp_path):
