@@ -1,7 +1,7 @@
 # Linters that find bugs, or keep the house style. Each exception has its reason.
 version: "2"
 run:
-  timeout: 45m # CI runs them at the lowest priority
+  timeout: 90m # CI runs them at the lowest priority, so they can wait for most of its time
 linters:
   default: none
   enable:
