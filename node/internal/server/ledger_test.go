@@ -163,9 +163,11 @@ func (b *packetLedger) audit(n *node) (damage map[string]error) {
 			damage[repo] = err
 		}
 	}
+	var unknown error // allowed only if damage has stopped the node or a partition during the call
 	await(n.t, "all packets to be worked off", func() bool {
-		// If damage stops the node or a partition during a call, the call's outcome is unknown.
-		if err := b.work(ctx, n, 1024); err != nil && status.Code(err) != codes.Unavailable && status.Code(err) != codes.Unknown {
+		if err := b.work(ctx, n, 1024); status.Code(err) == codes.Unknown {
+			unknown = err
+		} else if err != nil && status.Code(err) != codes.Unavailable {
 			n.t.Errorf("work: %v", err)
 		}
 		for _, repo := range b.names() {
@@ -180,6 +182,9 @@ func (b *packetLedger) audit(n *node) (damage map[string]error) {
 		}
 		return true
 	})
+	if unknown != nil && len(damage) == 0 {
+		n.t.Errorf("work, although nothing is damaged: %v", unknown)
+	}
 	return damage
 }
 
