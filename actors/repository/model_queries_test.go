@@ -14,7 +14,7 @@ import (
 
 // Every field of every answer follows from the model, whether the replica caches much or little.
 func TestQueriesAgainstModel(t *testing.T) {
-	for i := range uint64(cmp.Or(*modelSeeds, 4)) {
+	for i := range uint64(cmp.Or(*modelSeeds, 6)) {
 		seed := *modelFirst + i
 		m := newModel(t, seed)
 		for step := 0; step < 400 && !t.Failed(); step++ {
@@ -192,6 +192,8 @@ func (m *referenceModel) checkPacketAnswers(x *Machine, r *modelRepo, g GroupID)
 				want.Ref, want.AcceptedMs = got.Ref, last.acceptAt
 				testkit.Equal(m.t, "payload", m.payload(m.replicas[0], got.Ref), p.content)
 			}
+		case m.checkLoss(l, p, &got):
+			want.State, want.Skipped = StateCancelled, SkippedByDiscard
 		}
 		testkit.Equal(m.t, fmt.Sprint("status of ", p.seq), got, want)
 	}
