@@ -63,6 +63,7 @@ func (e *Engine) prepare(g storage.RaftGroupID, id storage.ReplicaID, sm StateMa
 		return nil, errAlreadyRunning
 	}
 	gr := &raftGroup{engine: e, id: g, replica: id, sm: sm, cache: entrycache.New(e.cfg.FollowerCacheBytes), applyTimer: applyTimer{origin: time.Now()}}
+	gr.applier = newApplier(gr)
 	gr.status.Store(&publishedStatus{})
 	start, err := e.reconcile(gr, join)
 	if err != nil {

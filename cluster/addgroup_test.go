@@ -35,7 +35,7 @@ func TestRemovalWaitsAndSuccessorClears(t *testing.T) {
 		g := r.follower()
 		g.acquireStores()
 		resume := r.blockAt("applying")
-		r.applier.call(func() { r.note("applying") })
+		go r.group(0).applier.call(func() error { return r.note("applying") })
 		r.failAt("install", errInjected)
 		go func() { r.is(r.RemoveGroup(0), errInjected) }()
 		r.expect("applying")

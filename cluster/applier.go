@@ -1,92 +1,113 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
+	"runtime"
 	"runtime/debug"
-	"slices"
-	"time"
+	"sync/atomic"
 
 	"github.com/waystation/waystation/cluster/replica"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/storage"
 )
 
-// applier is the apply loop. This one goroutine applies the committed entries of all groups and
-// notifies their state machines of leadership changes. Between entries it spills, one slice at a
-// time, from bytes that the spillReader has read.
+// applier is one group's apply loop. This goroutine applies the group's committed entries, and notifies its state
+// machine of leadership changes. Everything else that changes the group's state is a call between two entries.
+// The loops of different groups run side by side, so a group that waits for the disk delays no other.
 type applier struct {
-	engine          *Engine
-	jobs            workQueue[applyRequest]
-	lostLeaderships workQueue[lostLeadership]
-	spillRequests   workQueue[*spillRequest]
-	calls           workQueue[func()]
-	activeSpills    []*spillRequest
-	// nextCheapSpill is the earliest time for the next slice of a cheap spill. cheapSpillTimer
-	// wakes the loop at that time.
-	nextCheapSpill  time.Time
-	cheapSpillTimer *time.Timer
+	engine    *Engine
+	group     *raftGroup
+	jobs      workQueue[*replica.ApplyJob]
+	lostTerms workQueue[uint64]
+	calls     workQueue[func()]
+	cancel    context.CancelFunc // ends the loop; set by start
+	ended     chan struct{}      // closed when the loop has ended
+	// passEdges counts the starts and the ends of the loop's passes, so it is odd during a pass.
+	passEdges atomic.Uint64
 }
 
-// applyRequest is one apply job for the apply loop.
-type applyRequest struct {
-	group *raftGroup
-	job   *replica.ApplyJob
+func newApplier(g *raftGroup) *applier {
+	return &applier{
+		engine: g.engine, group: g, ended: make(chan struct{}),
+		jobs: newWorkQueue[*replica.ApplyJob](), lostTerms: newWorkQueue[uint64](), calls: newWorkQueue[func()](),
+	}
 }
 
-type lostLeadership struct {
-	group *raftGroup
-	term  uint64
-}
+// parallelApplies returns how many groups may apply an entry at the same time. Without a limit, a node that replays hundreds of
+// logs would keep its raft loop from the cores for longer than an election timeout. Small machines get more than one for
+// each core, because an entry may wait for the disk.
+func parallelApplies() int { return max(4, runtime.GOMAXPROCS(0)) }
 
-func newApplier(e *Engine) *applier {
-	a := &applier{engine: e, jobs: newWorkQueue[applyRequest](), lostLeaderships: newWorkQueue[lostLeadership](), spillRequests: newWorkQueue[*spillRequest](), calls: newWorkQueue[func()]()}
-	a.cheapSpillTimer = time.AfterFunc(time.Hour, a.jobs.wake)
-	a.cheapSpillTimer.Stop()
-	return a
+// start runs the loop until the engine stops or cancel is called. The caller holds Engine.mu.
+func (a *applier) start() {
+	var ctx context.Context
+	ctx, a.cancel = context.WithCancel(a.engine.ctx)
+	a.engine.running.Go(func() {
+		defer close(a.ended)
+		for woken(ctx, a.jobs.wakeup) {
+			a.passEdges.Add(1)
+			a.runPass()
+			a.passEdges.Add(1)
+		}
+	})
 }
 
 // notifyLeadershipLost schedules LeaderStop, ahead of the queued entries.
-func (a *applier) notifyLeadershipLost(g *raftGroup, term uint64) {
-	a.lostLeaderships.push(lostLeadership{g, term})
+func (a *applier) notifyLeadershipLost(term uint64) {
+	a.lostTerms.push(term)
 	a.jobs.wake()
 }
 
-// call runs done in the apply loop, after the entries that are queued now.
-func (a *applier) call(done func()) {
-	a.calls.push(done)
+// call runs f in the apply loop, after the entries that are queued now, and returns its result. If the loop ends first,
+// call returns ErrStopped, and f never runs.
+func (a *applier) call(f func() error) error {
+	result := make(chan error, 1)
+	a.calls.push(func() { result <- f() })
 	a.jobs.wake()
-}
-
-func (a *applier) loop() {
-	for a.jobs.wait(a.engine.ctx) {
-		calls := a.calls.take()
-		a.stopLeaders()
-		items := a.jobs.take()
-		for i := range items {
-			a.apply(&items[i])
-			a.stopLeaders()
-		}
-		a.jobs.recycle(items)
-		for _, done := range calls {
-			done()
-		}
-		a.calls.recycle(calls)
-		a.spillNext()
+	select {
+	case err := <-result:
+		return err
+	case <-a.ended:
 	}
+	if len(result) == 0 {
+		return a.group.stoppedErr()
+	}
+	return <-result
 }
 
-func (a *applier) stopLeaders() {
-	losses := a.lostLeaderships.take()
-	for _, l := range losses {
-		if l.group.startedTerm == l.term {
-			a.stopLeader(l.group)
+func (a *applier) runPass() {
+	calls := a.calls.take()
+	a.stopLostLeaderships()
+	jobs := a.jobs.take()
+	for _, job := range jobs {
+		a.apply(job)
+		a.stopLostLeaderships()
+	}
+	a.jobs.recycle(jobs)
+	for _, f := range calls {
+		f()
+	}
+	a.calls.recycle(calls)
+}
+
+func (a *applier) stopLostLeaderships() {
+	terms := a.lostTerms.take()
+	for _, term := range terms {
+		if a.group.startedTerm == term {
+			a.stopLeader()
 		}
 	}
-	a.lostLeaderships.recycle(losses)
+	a.lostTerms.recycle(terms)
 }
 
-func (a *applier) stopLeader(g *raftGroup) {
+// stopLeader calls LeaderStop, unless the state machine does not lead.
+func (a *applier) stopLeader() {
+	g := a.group
 	term := g.startedTerm
+	if term == 0 {
+		return
+	}
 	g.startedTerm = 0
 	if err := catchPanic(func() error { g.sm.LeaderStop(term); return nil }); err != nil {
 		g.fail(fmt.Errorf("stop leading in term %d: %w", term, err))
@@ -95,42 +116,45 @@ func (a *applier) stopLeader(g *raftGroup) {
 
 // apply applies a job's entries and reports the job to the driver. It reports nothing for a failed
 // replica, whose core no longer runs.
-func (a *applier) apply(req *applyRequest) {
-	g := req.group
-	for i := range req.job.Entries {
+func (a *applier) apply(job *replica.ApplyJob) {
+	g := a.group
+	for i := range job.Entries {
 		if g.failure.Load() != nil {
 			return
 		}
-		if err := a.applyOne(g, req.job.Entries[i]); err != nil {
-			g.fail(fmt.Errorf("apply entry %d: %w", req.job.Entries[i].Index, err))
+		if err := a.applyOne(job.Entries[i]); err != nil {
+			g.fail(fmt.Errorf("apply entry %d: %w", job.Entries[i].Index, err))
 			return
 		}
 	}
 	g.confirmedReads.release(g.applied.Load())
-	job := req.job
 	g.post(func(in *groupInput) { in.applied = append(in.applied, job) })
 }
 
-func (a *applier) applyOne(g *raftGroup, e storage.Entry) error {
+func (a *applier) applyOne(e storage.Entry) error {
+	g := a.group
 	var result any
 	change := replica.IsConfChange(&e)
+	a.engine.applySemaphore <- struct{}{}
 	began := g.applyTimer.begin()
 	err := catchPanic(func() (err error) {
 		if change {
-			return a.applyConf(g, e)
+			return a.applyConf(e)
 		}
 		result, err = g.sm.Apply(e)
 		return err
 	})
+	took := g.applyTimer.end(began)
+	<-a.engine.applySemaphore
 	if err != nil {
 		return err
 	}
-	a.engine.metrics.applySeconds.Observe(g.applyTimer.end(began).Seconds())
+	a.engine.metrics.applySeconds.Observe(took.Seconds())
 	g.appliedPos = storage.LogPosition{Index: e.Index, Term: e.Term}
 	g.applied.Store(e.Index)
 	a.engine.metrics.applied.Inc()
 	if len(g.pendingViews) > 0 {
-		a.completeViews(g)
+		g.completeViews()
 	}
 	if g.sizes.add(e.Index, len(e.Data)) {
 		a.engine.truncator.updatePressure()
@@ -141,14 +165,15 @@ func (a *applier) applyOne(g *raftGroup, e storage.Entry) error {
 	case change:
 		return nil
 	case len(e.Data) == 0:
-		return a.startLeader(g, e.Term)
+		return a.startLeader(e.Term)
 	}
-	a.completeProposal(g, e, result)
+	a.completeProposal(e, result)
 	return nil
 }
 
 // applyConf applies a configuration change.
-func (a *applier) applyConf(g *raftGroup, e storage.Entry) error {
+func (a *applier) applyConf(e storage.Entry) error {
+	g := a.group
 	change, err := replica.ConfChange(&e)
 	if err != nil {
 		return err
@@ -171,20 +196,20 @@ func (a *applier) applyConf(g *raftGroup, e storage.Entry) error {
 
 // startLeader is called after the empty entry that begins a term. It calls LeaderStart if this
 // replica still leads in that term.
-func (a *applier) startLeader(g *raftGroup, term uint64) error {
+func (a *applier) startLeader(term uint64) error {
+	g := a.group
 	if g.leaderTerm.Load() != term || g.startedTerm == term {
 		return nil
 	}
-	if g.startedTerm != 0 {
-		a.stopLeader(g)
-	}
+	a.stopLeader()
 	g.startedTerm = term
 	return catchPanic(func() error { g.sm.LeaderStart(term); return nil })
 }
 
 // completeProposal passes an entry's result to its proposer. An entry that was appended in a
 // different term than it was proposed in has no waiter: its proposer received ErrUnknown.
-func (a *applier) completeProposal(g *raftGroup, e storage.Entry, result any) {
+func (a *applier) completeProposal(e storage.Entry, result any) {
+	g := a.group
 	env, _, err := envelope.Parse(e.Data)
 	if err == nil && env.Term == e.Term { // the state machine decides what any other entry means
 		if done := g.waiters.take(env.Term, env.Proposal); done != nil {
@@ -194,65 +219,6 @@ func (a *applier) completeProposal(g *raftGroup, e storage.Entry, result any) {
 	}
 	if r, ok := result.(Droppable); ok {
 		r.Drop()
-	}
-}
-
-// addPendingView runs in the apply loop.
-func (a *applier) addPendingView(s *PendingView) error {
-	g := s.group
-	switch {
-	case g.failure.Load() != nil:
-		return g.stoppedErr()
-	case g.appliedPos.Index > s.index:
-		return fmt.Errorf("%w: it is at %d", ErrIndexPassed, g.appliedPos.Index)
-	}
-	if g.pendingViews = slices.DeleteFunc(g.pendingViews, (*PendingView).isClosed); len(g.pendingViews) >= maxPendingViews {
-		return fmt.Errorf("%w: %d views are already pending", ErrDropped, len(g.pendingViews))
-	}
-	g.pendingViews = append(g.pendingViews, s)
-	if !g.installing { // otherwise the install calls completeViews when it has replaced the state
-		a.completeViews(g)
-	}
-	return nil
-}
-
-// completeViews completes the pending views whose index is reached or passed.
-func (a *applier) completeViews(g *raftGroup) {
-	g.pendingViews = slices.DeleteFunc(g.pendingViews, func(s *PendingView) bool {
-		switch {
-		case g.appliedPos.Index == s.index:
-			s.complete(a.openView(g), nil)
-		case g.appliedPos.Index > s.index:
-			s.complete(nil, fmt.Errorf("view state of group %d: %w: it is at %d", g.id, ErrIndexPassed, g.appliedPos.Index))
-		}
-		return g.appliedPos.Index >= s.index
-	})
-}
-
-// openView runs in the apply loop, between entries.
-func (a *applier) openView(g *raftGroup) *StateView {
-	lower, upper := g.sm.KeyRange()
-	state := a.engine.cfg.State.SnapshotRange(lower, upper)
-	return &StateView{State: state, Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf, group: g, unpin: a.engine.collector.pin(g, state)}
-}
-
-// openSnapshotView opens a view of the current state and pins the log. It runs in the apply loop,
-// between entries.
-func (a *applier) openSnapshotView(g *raftGroup) viewResult {
-	if err := g.checkStateUsable(); err != nil {
-		return viewResult{err: err}
-	}
-	g.logPinned.Store(true)
-	g.bytesAtSnapshot.Store(g.sizes.totalBytes())
-	return viewResult{view: a.openView(g)}
-}
-
-// shutdown calls LeaderStop on all state machines that still lead. The loop must have ended.
-func (a *applier) shutdown(groups []*raftGroup) {
-	for _, g := range groups {
-		if g.startedTerm != 0 {
-			a.stopLeader(g)
-		}
 	}
 }
 

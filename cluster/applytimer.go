@@ -8,11 +8,12 @@ import (
 // slowApplyPeriod is how long a slow entry is still reported after it was applied.
 const slowApplyPeriod = time.Minute
 
-// applyTimer measures how long a group takes to apply an entry, which delays all later entries. The
+// applyTimer measures how long a group takes to apply an entry, which delays its later entries. The
 // apply loop writes it. Any goroutine may read it, also while an entry is being applied.
 type applyTimer struct {
 	origin       time.Time
 	currentStart atomic.Int64 // start of the current entry, since origin; 0 if there is none
+	total        atomic.Int64 // of all entries that have ended
 	slowest      atomic.Int64 // longest duration within slowApplyPeriod
 	slowestEnd   atomic.Int64 // end of that slowest entry, since origin
 }
@@ -32,6 +33,7 @@ func (p *applyTimer) end(at time.Duration) time.Duration {
 		p.slowestEnd.Store(int64(now))
 	}
 	p.currentStart.Store(0)
+	p.total.Add(int64(took))
 	return took
 }
 
@@ -53,7 +55,7 @@ func (p *applyTimer) recentMax() time.Duration {
 	return took
 }
 
-// longestCurrentApply returns the seconds that the entry now being applied has taken so far.
+// longestCurrentApply returns the seconds that the oldest of the entries now being applied has taken so far.
 func (e *Engine) longestCurrentApply() (most float64) {
 	for _, g := range e.allGroups() {
 		most = max(most, g.applyTimer.current().Seconds())

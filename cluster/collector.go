@@ -221,7 +221,7 @@ func (c *collector) emptyFile(ranges []groupRange, live int64, forScrub bool) er
 	done := make(chan spillResult, 1)
 	for _, x := range ranges {
 		source := &detachedSpill{sm: x.group.sm.(Detacher), next: x.First}
-		e.applier.requestSpill(&spillRequest{
+		e.spiller.requests.push(&spillRequest{
 			group: x.group, detached: source, cheapUpTo: x.Last, skipSurvey: true, givesWay: true, bytesLeft: &room, done: done,
 		})
 		select {

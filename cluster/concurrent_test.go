@@ -49,7 +49,8 @@ func TestStartStopAndWaitsAreSafeForConcurrentUse(t *testing.T) {
 
 func TestGroupsChangeOneAtATime(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		g := &raftGroup{id: 7}
+		g := &raftGroup{engine: r.Engine, id: 7}
+		g.applier = newApplier(g)
 		r.equal("register waits", testkit.WaitsFor(&r.mu, func() { r.is(r.register(g), nil) }), true)
 		r.equal("unregister waits", testkit.WaitsFor(&r.mu, func() { r.unregister(g) }), true)
 	})

@@ -73,7 +73,7 @@ func (g *raftGroup) detachStep(sm Detacher, upTo uint64) bool {
 		return false
 	}
 	g.hasDetached.Store(true)
-	err = e.inApplyLoop(func() error {
+	err = g.applier.call(func() error {
 		if err := g.checkStateUsable(); err != nil {
 			return err
 		}

@@ -36,7 +36,8 @@
 // itself. So no replica promises anything that a crash could undo.
 //
 // 5. Apply (applier.go). When a majority has acknowledged an entry and it is in the local log, the core returns an
-// apply job. The single applier passes the entry to the group's [StateMachine], usually straight from the entry cache.
+// apply job. Each group has its own applier, so groups apply side by side, each in its own order. The applier passes the
+// entry to the group's [StateMachine], usually straight from the entry cache.
 // The state machine writes the effects and the applied index in one batch, without an fsync. This is safe because the
 // raft log is the state's write-ahead log: a restart replays the log from the durable applied index. The applier then
 // calls the proposal's done function with the result, and completes the reads that waited for this index.
@@ -46,8 +47,8 @@
 // state is then flushed, and the truncator checks that it is durable. Entries whose packets are settled are truncated
 // early. Other entries are truncated only when the log is nearly full. Entries that a lagging replica needs are kept,
 // up to Config.HoldBytes; a replica that is further behind gets a snapshot. Followers truncate where their leader does.
-// If the log grows slowly, a timer starts the truncation (timedcheck.go). A spill reads the log in parallel with the
-// applier (spillreader.go). New entries have priority over a spill until the log nears its limit (logfill.go).
+// If the log grows slowly, a timer starts the truncation (timedcheck.go). One slice of a spill runs at a time (spiller.go), and
+// its log is read in parallel with the applier (spillreader.go). New entries have priority over a spill until the log nears its limit (logfill.go).
 //
 // A backlog is not spilled but detached (detach.go): its entries stay in the log's files, and the state records their
 // places. The collector (collector.go) releases such a file once its entries are settled or spilled.

@@ -25,6 +25,12 @@ type raftDriver struct {
 	applies      []applyRequest
 }
 
+// applyRequest is a job that the driver has yet to pass to its group's apply loop.
+type applyRequest struct {
+	group *raftGroup
+	job   *replica.ApplyJob
+}
+
 func newRaftDriver(e *Engine) *raftDriver {
 	return &raftDriver{engine: e, groups: newWorkQueue[*raftGroup](), calls: newWorkQueue[func()]()}
 }
@@ -57,7 +63,9 @@ func (d *raftDriver) loop() {
 		d.groups.recycle(groups)
 		// Apply jobs first: the log writer starts snapshot installs, and an install must find the
 		// group's earlier apply jobs already queued.
-		d.engine.applier.jobs.push(d.applies...)
+		for _, a := range d.applies {
+			a.group.applier.jobs.push(a.job)
+		}
 		d.engine.writer.requests.push(d.appends...)
 		clear(d.appends)
 		clear(d.applies)
@@ -376,7 +384,7 @@ func (d *raftDriver) onLeaderChange(g *raftGroup, c replica.Leadership) {
 	}
 	g.cache.SetLimit(cache)
 	if old := g.leaderTerm.Swap(leads); old != leads && old != 0 {
-		d.engine.applier.notifyLeadershipLost(g, old)
+		g.applier.notifyLeadershipLost(old)
 	}
 	g.waiters.fail(c.Term, ErrUnknown)
 	if leads == 0 {

@@ -108,15 +108,16 @@ func TestDriverRunsCallsAfterTheInputThatWasQueuedBeforeThem(t *testing.T) {
 // The log writer starts installs, which must find the group's earlier apply jobs queued.
 func TestApplyJobsAreQueuedBeforeWrites(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		d := r.drivers[0]
-		d.applies, d.appends = []applyRequest{{}}, []logRequest{{}}
+		g, d, applied := r.add(0), r.drivers[0], make(chan struct{})
+		d.applies, d.appends = []applyRequest{{g, &replica.ApplyJob{Entries: []storage.Entry{{Index: 6, Term: 5}}}}}, []logRequest{{}}
+		r.on("apply 6", func() error { close(applied); return nil })
 		r.writer.requests.mu.Lock()
 		d.groups.wake()
 		r.running.Go(d.loop)
-		<-r.applier.jobs.wakeup
+		<-applied
 		r.writer.requests.mu.Unlock()
 		r.take()
-		r.equal("apply jobs, writes", all(len(r.applier.jobs.take()), len(r.writer.requests.take())), all(1, 1))
+		r.equal("writes", len(r.writer.requests.take()), 1)
 	})
 }
 

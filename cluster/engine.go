@@ -28,7 +28,7 @@ type Engine struct {
 
 	drivers          []*raftDriver
 	writer           *logWriter
-	applier          *applier
+	spiller          *spiller
 	truncator        *truncator
 	scrubber         *scrubber
 	collector        *collector
@@ -42,6 +42,7 @@ type Engine struct {
 	ticker           *ticker
 	background       *backgroundPacer
 	receiveSemaphore chan struct{} // capacity 1: one snapshot is received at a time
+	applySemaphore   chan struct{} // an element for each entry that is being applied
 
 	groups atomic.Pointer[groupSet] // copied on write, under mu
 	// flushHolds counts the goroutines that may be about to send heartbeats: drivers with scheduled
@@ -74,14 +75,14 @@ type groupSet struct {
 	list []*raftGroup
 }
 
-// Open creates an engine, which runs after Start. Groups may be added before or after Start.
+// Open creates an engine, which runs after Start. Groups may be added before or after Start. The caller must call Stop.
 func Open(cfg Config) (*Engine, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open engine: %w", err)
 	}
 	e := &Engine{
 		cfg: cfg, transport: cfg.Transport, openedAt: time.Now(),
-		ended: make(chan struct{}), receiveSemaphore: make(chan struct{}, 1),
+		ended: make(chan struct{}), receiveSemaphore: make(chan struct{}, 1), applySemaphore: make(chan struct{}, parallelApplies()),
 	}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.awake = newAwakeClock(e.sinceOpen, time.Duration(cfg.HeartbeatTicks)*cfg.Tick)
@@ -98,7 +99,7 @@ func Open(cfg Config) (*Engine, error) {
 	if links, ok := e.transport.(Links); ok {
 		e.links = links
 	}
-	e.writer, e.applier, e.truncator = newLogWriter(e), newApplier(e), newTruncator(e)
+	e.writer, e.spiller, e.truncator = newLogWriter(e), newSpiller(e), newTruncator(e)
 	e.snapshotSender, e.urgentSender, e.ticker = newSnapshotSender(e), newSnapshotSender(e), newTicker(e)
 	e.urgentFetcher, e.pacedFetcher, e.farFetcher = newFetcher(e), newFetcher(e), newFetcher(e)
 	e.spillReader, e.scrubber, e.collector = newSpillReader(e), newScrubber(e), newCollector(e)
@@ -117,7 +118,7 @@ func (e *Engine) Start() {
 		return
 	}
 	e.started = true
-	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.applier.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
+	loops := []func(){e.writer.loop, logCleaner{e}.loop, e.spiller.loop, e.truncator.loop, e.snapshotSender.loop, e.ticker.loop}
 	loops = append(loops, e.urgentFetcher.loop, e.pacedFetcher.loop, e.farFetcher.loop, e.snapshotSender.delegateLoop)
 	loops = append(loops, e.spillReader.loop, e.scrubber.loop, e.collector.loop, e.cacheSizer.loop, e.urgentSender.loop, e.urgentSender.delegateLoop)
 	for _, w := range e.drivers {
@@ -150,9 +151,9 @@ func (e *Engine) shutdown() {
 	defer close(e.ended)
 	e.running.Wait()
 	groups := e.allGroups()
-	e.applier.shutdown(groups)
-	e.snapshotSender.shutdown()
-	e.urgentSender.shutdown()
+	for _, g := range groups {
+		g.applier.stopLeader()
+	}
 	for _, g := range groups {
 		g.failRequests(g.inbox.close())
 		g.waiters.close(ErrUnknown)
@@ -316,7 +317,7 @@ func (e *Engine) group(id storage.RaftGroupID) *raftGroup { return e.groups.Load
 
 func (e *Engine) allGroups() []*raftGroup { return e.groups.Load().list }
 
-// register adds a prepared group to the running groups and assigns it a driver.
+// register adds a prepared group to the running groups, assigns it a driver, and starts its apply loop.
 func (e *Engine) register(gr *raftGroup) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -327,6 +328,7 @@ func (e *Engine) register(gr *raftGroup) error {
 		return errAlreadyRunning
 	}
 	gr.driver = e.drivers[len(e.allGroups())%len(e.drivers)]
+	gr.applier.start()
 	e.storeGroups(append(slices.Clone(e.allGroups()), gr))
 	return nil
 }
@@ -343,10 +345,11 @@ func (e *Engine) storeGroups(list []*raftGroup) {
 	e.groups.Store(set)
 }
 
-// unregister removes a group from the running groups.
+// unregister removes a group from the running groups, and ends its apply loop.
 func (e *Engine) unregister(gr *raftGroup) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	gr.applier.cancel()
 	e.storeGroups(slices.DeleteFunc(slices.Clone(e.allGroups()), func(g *raftGroup) bool { return g == gr }))
 }
 

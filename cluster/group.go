@@ -22,6 +22,7 @@ type raftGroup struct {
 	sm      StateMachine
 	cache   *entrycache.Cache
 	driver  *raftDriver
+	applier *applier
 
 	// Owned by the driver.
 	core           *replica.Replica
@@ -288,7 +289,7 @@ func (g *raftGroup) fail(err error) {
 			slog.Any("err", err), StopEvent(g.id, e.cfg.PartitionNumber, err))
 	}
 	if term := g.leaderTerm.Swap(0); term != 0 {
-		e.applier.notifyLeadershipLost(g, term)
+		g.applier.notifyLeadershipLost(term)
 	}
 	g.failRequests(g.inbox.close())
 	g.waiters.close(ErrUnknown)

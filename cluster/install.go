@@ -59,7 +59,7 @@ func (i *snapshotInstall) step(step replica.InstallStep) error {
 			b.Append(i.group.id, i.job.Entries)
 		})
 	case replica.InstallReload:
-		return i.engine.inApplyLoop(i.reload)
+		return i.group.applier.call(i.reload)
 	case replica.InstallAcknowledge:
 		i.finish()
 		return nil
@@ -69,7 +69,7 @@ func (i *snapshotInstall) step(step replica.InstallStep) error {
 
 func (i *snapshotInstall) replaceState() error {
 	g := i.group
-	if err := i.engine.inApplyLoop(func() error { g.installing = true; return nil }); err != nil {
+	if err := i.group.applier.call(func() error { g.installing = true; return nil }); err != nil {
 		return err
 	}
 	lower, upper := g.sm.KeyRange()
@@ -105,7 +105,7 @@ func (i *snapshotInstall) reload() error {
 	g.sizes.reset()
 	g.appliedPos, g.conf, g.installing = to, i.job.Install.Conf, false
 	g.applied.Store(to.Index)
-	i.engine.applier.completeViews(g)
+	g.completeViews()
 	g.confirmedReads.release(to.Index)
 	return nil
 }

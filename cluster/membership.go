@@ -115,7 +115,7 @@ func (e *Engine) writeTombstone(gr *raftGroup) error {
 	if err := e.writeSynced(tombstone); err != nil {
 		return err
 	}
-	return e.await(e.applier.call)
+	return gr.applier.call(func() error { return nil })
 }
 
 // deleteReplicaData deletes everything of a removed replica except its tombstone. It deletes the

@@ -36,7 +36,7 @@ func newMetrics(r prometheus.Registerer, quarantined, strain, busy func() float6
 		replicasFailed:    s.Counter("waystation_cluster_replicas_stopped_total", "Replicas that stopped because of an error."),
 		snapshotsSent:     s.Counter("waystation_cluster_snapshots_sent_total", "Snapshots that another replica has installed."),
 		snapshotsReceived: s.Counter("waystation_cluster_snapshots_installed_total", "Snapshots of other replicas that were installed here."),
-		applySeconds:      s.Histogram("waystation_cluster_apply_seconds", "Time to apply one entry. All later entries wait that long.", prometheus.ExponentialBuckets(250e-6, 4, 10)),
+		applySeconds:      s.Histogram("waystation_cluster_apply_seconds", "Time to apply one entry. The partition's later entries wait that long.", prometheus.ExponentialBuckets(250e-6, 4, 10)),
 		logSync:           s.Histogram("waystation_cluster_log_sync_seconds", "Time to write and sync one batch of the raft log.", prometheus.ExponentialBuckets(50e-6, 2, 18)),
 		logBatchBytes:     s.Histogram("waystation_cluster_log_batch_bytes", "Size of the batches written to the raft log.", prometheus.ExponentialBuckets(256, 4, 9)),
 	}

@@ -6,16 +6,23 @@ import "sync/atomic"
 // answered yet, or returns "" once all have. The log writer is not asked, because the ticker ends the process if a write hangs.
 func (e *Engine) Probe() (silent func() string) {
 	var drivers atomic.Int32
-	var applier atomic.Bool
 	ticks := e.ticker.count.Load()
 	for _, d := range e.drivers {
 		d.call(func() { drivers.Add(1) })
 	}
-	e.applier.call(func() { applier.Store(true) })
+	busy := map[*applier]uint64{} // idle apply loops are not woken, because there may be hundreds
+	for _, g := range e.allGroups() {
+		if edges := g.applier.passEdges.Load(); edges%2 == 1 {
+			busy[g.applier] = edges
+		}
+	}
 	return func() string {
+		for a, edges := range busy {
+			if a.passEdges.Load() == edges {
+				return "a loop that applies entries"
+			}
+		}
 		switch {
-		case !applier.Load():
-			return "the loop that applies entries"
 		case int(drivers.Load()) < len(e.drivers):
 			return "the raft loop"
 		case e.ticker.count.Load() == ticks:

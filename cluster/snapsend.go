@@ -24,8 +24,6 @@ import (
 type snapshotSender struct {
 	engine *Engine
 	wakeup chan struct{}
-	// views is buffered for the one view that is being opened.
-	views chan viewResult
 	// turn is a lock (capacity 1) that is held while this node sends a snapshot, as the leader or on a leader's behalf.
 	turn chan struct{}
 	// unanswered is a semaphore with one element for each attempt in progress.
@@ -93,7 +91,7 @@ const (
 
 func newSnapshotSender(e *Engine) *snapshotSender {
 	return &snapshotSender{
-		engine: e, wakeup: make(chan struct{}, 1), views: make(chan viewResult, 1),
+		engine: e, wakeup: make(chan struct{}, 1),
 		turn: make(chan struct{}, 1), unanswered: make(chan struct{}, maxUnanswered), delegated: make(chan delegatedRequest),
 		failures: map[snapshotReceiver]snapshotFailure{},
 	}
@@ -263,13 +261,4 @@ func (s *snapshotSender) progress(g *raftGroup) (list []replica.SnapshotProgress
 		}
 	}
 	return list
-}
-
-// shutdown closes a view that was opened but not sent. The loops must have ended.
-func (s *snapshotSender) shutdown() {
-	select {
-	case p := <-s.views:
-		p.view.Close()
-	default:
-	}
 }

@@ -283,7 +283,7 @@ func TestStateIsNotReplacedIfStopEndsTheWaitForTheApplyLoop(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		r.follower()
 		resume := r.blockAt("applying")
-		r.applier.call(func() { r.note("applying") })
+		go r.group(0).applier.call(func() error { return r.note("applying") })
 		r.expect("applying")
 		go func() { r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped) }()
 		r.expect("sync")

@@ -104,14 +104,8 @@ func (t *snapshotTransfer) open() (*pb.Snapshot, error) {
 		return nil, err
 	}
 	s, e, g := t.sender, t.sender.engine, t.req.group
-	e.applier.call(func() { s.views <- e.applier.openSnapshotView(g) })
-	select {
-	case <-e.ctx.Done():
-		return nil, ErrStopped
-	case opened := <-s.views:
-		if t.view = opened.view; opened.err != nil {
-			return nil, opened.err
-		}
+	if err := g.applier.call(func() (err error) { t.view, err = g.openSnapshotView(); return err }); err != nil {
+		return nil, err
 	}
 	t.req.holdLog()
 	t.holdsLog = true

@@ -13,7 +13,6 @@ import (
 func (r *engineRig) transfer() (*snapshotTransfer, *raftGroup) {
 	g := r.addWithEntries(2, 1, snapshotStepBytes)
 	g.leaderTerm.Store(6)
-	r.running.Go(r.applier.loop)
 	return &snapshotTransfer{sender: r.snapshotSender, req: r.requestSnapshot(g, 3, 6)}, g
 }
 

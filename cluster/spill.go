@@ -3,13 +3,11 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/waystation/waystation/storage"
 )
 
-// spillRequest asks the apply loop to copy the payloads that are still needed from a group's
+// spillRequest asks the spiller to copy the payloads that are still needed from a group's
 // entries up to upTo into the state. The result is sent to done, which must have buffer space for
 // it.
 type spillRequest struct {
@@ -28,13 +26,12 @@ type spillRequest struct {
 	// givesWay makes the spill background work, unless the logs are near their limit.
 	givesWay bool
 	// bytesLeft is how many bytes may still be copied; nil means no limit. Requests may share the
-	// counter, because only the apply loop uses it.
+	// counter, because the spiller runs one slice at a time.
 	bytesLeft *int64
 	done      chan<- spillResult
-	// view, if set, is used instead of done. It receives a view of the state at a moment when all
-	// applied entries are spilled.
-	view   chan<- viewResult
-	rounds int
+	// forView replaces upTo. The result then has a view of the state at a moment when all applied entries are spilled.
+	forView bool
+	rounds  int
 
 	surveying bool        // a cheap spill may extend beyond upTo
 	slice     *spillSlice // planned and not yet copied, or nil
@@ -68,6 +65,7 @@ func (s *spillRequest) needsRead() bool {
 
 type spillResult struct {
 	request *spillRequest
+	view    *StateView
 	err     error
 }
 
@@ -94,85 +92,14 @@ func (s *spillRequest) readEntry(index uint64) (data []byte, err error) {
 	return data, err
 }
 
-func (a *applier) requestSpill(s *spillRequest) {
-	a.spillRequests.push(s)
-	a.jobs.wake()
-}
-
-// After each slice of a cheap spill, spilling pauses for spillPauseFactor times the duration of the
-// slice, at most maxSpillPause. A slice delays the entries of all groups, so many slices in a row
-// would cause a latency spike.
-const (
-	spillPauseFactor = 4
-	maxSpillPause    = 4 * time.Millisecond
-)
-
-// spillNext runs one slice of one spill request, and wakes the loop again if work remains.
-func (a *applier) spillNext() {
-	requests := a.spillRequests.take()
-	a.activeSpills = append(a.activeSpills, requests...)
-	a.spillRequests.recycle(requests)
-	if len(a.activeSpills) == 0 {
-		return
-	}
-	next := a.pickSpill()
-	s := a.activeSpills[next]
-	if s.cheapUpTo != 0 && s.slice == nil {
-		if rest := time.Until(a.nextCheapSpill); rest > 0 {
-			a.cheapSpillTimer.Reset(rest)
-			return
-		}
-	}
-	begin := time.Now()
-	done, err := a.spillOnce(s)
-	if s.cheapUpTo != 0 {
-		end := time.Now()
-		a.nextCheapSpill = end.Add(min(spillPauseFactor*end.Sub(begin), maxSpillPause))
-	}
-	ended := done || err != nil
-	if ended || s.needsRead() {
-		a.activeSpills = slices.Delete(a.activeSpills, next, next+1)
-	}
-	switch {
-	case ended:
-		a.endSpill(s, err)
-	case s.needsRead():
-		a.engine.spillReader.requests.push(s)
-	}
-	if len(a.activeSpills) > 0 {
-		a.jobs.wake()
-	}
-}
-
-// pickSpill returns the position of the next request in activeSpills: one whose slice is in memory,
-// or else an urgent one, or else the oldest.
-func (a *applier) pickSpill() int {
-	if i := slices.IndexFunc(a.activeSpills, func(s *spillRequest) bool { return s.slice != nil }); i >= 0 {
-		return i
-	}
-	return max(0, slices.IndexFunc(a.activeSpills, func(s *spillRequest) bool { return s.cheapUpTo == 0 }))
-}
-
-func (a *applier) endSpill(s *spillRequest, err error) {
-	a.engine.spillReader.release(s)
-	switch {
-	case s.view == nil:
-		s.done <- spillResult{s, err}
-	case err != nil:
-		s.view <- viewResult{err: err}
-	default: // open the view now, so that no entry is applied between the end of the spill and the view
-		s.view <- viewResult{view: a.openView(s.group)}
-	}
-}
-
-// spillOnce advances a request by one slice, or plans a slice that must be read first.
-func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
+// advance copies one slice, or plans a slice that must be read first. It runs in the apply loop.
+func (s *spillRequest) advance() (done bool, err error) {
 	g := s.group
 	if err := g.checkStateUsable(); err != nil {
 		return false, err
 	}
-	if s.view != nil && s.rounds == 0 {
-		s.rounds, s.upTo = 1, g.applied.Load()
+	if s.forView && (s.rounds == 0 || s.rounds > maxReadAheadRounds) {
+		s.rounds, s.upTo = s.rounds+1, g.applied.Load()
 	}
 	budget := s.sliceBudget()
 	err = catchPanic(func() (err error) {
@@ -181,7 +108,7 @@ func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 				return err
 			}
 		}
-		done, err = a.copySlice(s, budget)
+		done, err = s.copySlice(budget)
 		return err
 	})
 	if err != nil && !errors.Is(err, storage.ErrNoRoom) {
@@ -193,7 +120,7 @@ func (a *applier) spillOnce(s *spillRequest) (done bool, err error) {
 // sliceBudget returns how many bytes the next slice may copy.
 func (s *spillRequest) sliceBudget() int {
 	budget := s.group.engine.cfg.SpillBytes
-	if s.view != nil {
+	if s.forView {
 		// Entries that are applied during a round are left to the next round. Each round doubles
 		// the budget, up to 64 times, so that the spill catches up.
 		budget <<= min(s.rounds-1, 6)
@@ -229,7 +156,7 @@ func (s *spillRequest) prepareSlice(budget int) (err error) {
 }
 
 // copySlice copies one slice into the state, and reports whether the request is done.
-func (a *applier) copySlice(s *spillRequest, budget int) (done bool, err error) {
+func (s *spillRequest) copySlice(budget int) (done bool, err error) {
 	g, upTo := s.group, s.upTo
 	if s.slice != nil {
 		upTo = min(upTo, s.slice.upTo)
@@ -239,22 +166,22 @@ func (a *applier) copySlice(s *spillRequest, budget int) (done bool, err error) 
 		*s.bytesLeft -= int64(copied)
 	}
 	if reached >= upTo {
-		a.engine.spillReader.release(s)
+		g.engine.spillReader.release(s)
 	}
 	g.spilledTo.Store(max(g.spilledTo.Load(), reached))
-	a.engine.truncator.updatePressure()
+	g.engine.truncator.updatePressure()
 	switch now := g.applied.Load(); {
-	case errors.Is(err, storage.ErrNoRoom) && s.view == nil:
+	case errors.Is(err, storage.ErrNoRoom) && !s.forView:
 		s.upTo = reached // stop at the last entry that fitted
 		return true, nil
 	case err != nil:
 		return false, err
-	case s.view != nil && reached >= s.upTo && s.upTo < now:
+	case s.forView && reached >= s.upTo && s.upTo < now:
 		s.rounds, s.upTo = s.rounds+1, now
 		return false, nil
 	case reached >= s.upTo && !s.surveying:
 		return true, nil
-	case s.cheapUpTo != 0 && len(a.engine.truncator.oversizeTruncations()) > 0:
+	case s.cheapUpTo != 0 && len(g.engine.truncator.oversizeTruncations()) > 0:
 		// Stop early: the oversized log cannot be truncated before this round has ended.
 		s.upTo = min(s.upTo, reached)
 		return true, nil

@@ -34,8 +34,8 @@ func (p *tracedPlanner) LiveBytes() int64 { return p.live }
 func (r *engineRig) runSpill(s *spillRequest) error {
 	done := make(chan spillResult, 1)
 	s.done = done
-	r.applier.requestSpill(s)
-	r.running.Go(r.applier.loop)
+	r.spiller.requests.push(s)
+	r.running.Go(r.spiller.loop)
 	r.running.Go(r.spillReader.loop)
 	return (<-done).err
 }
@@ -52,7 +52,7 @@ func TestFailedStepOfASpillStopsTheReplica(t *testing.T) {
 				r.expect(steps[:i+1]...)
 				r.equal("reported", strings.Contains(fmt.Sprint(err), "injected"), true)
 				r.is(r.Status(0).Err, err)
-				r.equal("slices in memory, active spills", all(len(r.spillReader.loaded), len(r.applier.activeSpills)), all(0, 0))
+				r.equal("slices in memory, active spills", all(len(r.spillReader.loaded), len(r.spiller.active)), all(0, 0))
 			})
 		}
 	}

@@ -81,7 +81,7 @@ func (r *spillReader) loop() {
 			for i := range s.slice.entries {
 				r.read(s.group, &s.slice.entries[i])
 			}
-			r.engine.applier.requestSpill(s)
+			r.engine.spiller.requests.push(s)
 		}
 		r.requests.recycle(requests)
 	}
@@ -142,7 +142,7 @@ func (r *spillReader) read(g *raftGroup, e *spillEntry) {
 	e.data = data
 }
 
-// release ends a request's slice, if it has one. It runs in the apply loop.
+// release ends a request's slice, if it has one.
 func (r *spillReader) release(s *spillRequest) {
 	if s.slice != nil && s.slice.loaded {
 		<-r.loaded

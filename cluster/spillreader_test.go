@@ -18,7 +18,7 @@ func TestSpillReadsBesideTheApplyLoop(t *testing.T) {
 			tracing.Store(true)
 			resume := make(chan struct{})
 			r.on("read", func() error { <-resume; return readErr })
-			r.applier.requestSpill(&spillRequest{group: r.group(0), upTo: index, done: done})
+			r.spiller.requests.push(&spillRequest{group: r.group(0), upTo: index, done: done})
 			r.equal("reads so far", r.count("read"), 1)
 			m.publish(100)
 			r.equal("ended early", len(done), 0)
@@ -73,7 +73,7 @@ func TestSpillGivesWay(t *testing.T) {
 		m, done := r.planner(0), make(chan spillResult, 1)
 		spill := func(givesWay bool) (ended bool) {
 			index := m.publish(100, byteSpan{0, 100})
-			r.applier.requestSpill(&spillRequest{group: r.group(0), upTo: index, givesWay: givesWay, done: done})
+			r.spiller.requests.push(&spillRequest{group: r.group(0), upTo: index, givesWay: givesWay, done: done})
 			time.Sleep(100 * time.Millisecond)
 			synctest.Wait()
 			ended = len(done) == 1

@@ -11,7 +11,7 @@ import (
 )
 
 // StateMachine applies a group's committed entries. Unless noted otherwise, its methods are called
-// from the engine's single apply loop, so a slow call delays all groups.
+// from its group's apply loop, one at a time. The state machines of different groups run concurrently.
 type StateMachine interface {
 	// Applied returns the last applied index, durable or not, or 0 for an empty state. conf is the
 	// value that ApplyConf last stored, or empty. It is called by AddGroup and JoinGroup.

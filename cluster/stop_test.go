@@ -5,13 +5,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/storage/raftlog"
 )
 
 // A view that the apply loop opens while the engine stops is closed; the rig checks that.
 func TestStopDuringAPhoto(t *testing.T) {
 	withRig(t, func(r *engineRig) {
-		g := r.leader()
+		r.leader()
 		shot, err := r.ViewAt(0, 9)
 		r.must(err)
 		resume := r.blockAt("spill 6")
@@ -20,7 +21,6 @@ func TestStopDuringAPhoto(t *testing.T) {
 			r.answered("view", nil, err)
 		}()
 		r.expect("spill 6")
-		r.snapshotSender.views <- r.applier.openSnapshotView(g)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 		defer cancel()
 		r.is(r.Stop(ctx), context.DeadlineExceeded)
@@ -42,7 +42,7 @@ func TestReplicaStopsWhileASnapshotArrives(t *testing.T) {
 		r.is(r.snapshotAt9(6, 0, 9, withLearner(), ""), ErrStopped)
 		g.confirmedReads.add(9, []func(uint64, error){func(i uint64, err error) { r.answered("read", i, err) }}, g.applied.Load)
 		r.expect("read stopped")
-		r.is(r.applier.openSnapshotView(g).err, ErrStopped)
+		r.is(testkit.ErrorOf(g.openSnapshotView()), ErrStopped)
 		r.equal("staged, held", all(r.state.Staged(0), g.logPinned.Load()), all(false, false))
 	})
 }

@@ -384,7 +384,7 @@ func (t *truncator) cheapSpillBudget(diskFull bool) *int64 {
 	return &limit
 }
 
-// spill has the apply loop spill the entries to be truncated, after it has detached the unsettled ones. It returns the truncations whose
+// spill has the spiller copy the entries to be truncated, after it has detached the unsettled ones. It returns the truncations whose
 // spill succeeded, or nil if the engine stops.
 func (t *truncator) spill(truncations []truncation, limit *int64, diskFull bool) []truncation {
 	done := make(chan spillResult, len(truncations))
@@ -396,7 +396,7 @@ func (t *truncator) spill(truncations []truncation, limit *int64, diskFull bool)
 		} else {
 			c.group.detach(c.upTo)
 		}
-		t.engine.applier.requestSpill(req)
+		t.engine.spiller.requests.push(req)
 	}
 	spilled := truncations[:0:0]
 	for range truncations {

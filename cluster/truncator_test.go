@@ -76,7 +76,7 @@ func TestTruncationStopsAtAnError(t *testing.T) {
 			g := r.sized(0, 11)
 			g.sm.(*tracedMachine).volatile = at == "volatile"
 			r.failAt(at, errInjected)
-			r.running.Go(r.applier.loop)
+			r.running.Go(r.spiller.loop)
 			more := r.truncator.runRound()
 			r.equal(at+": another round", more, at != "spill 10" && at != "flush")
 			r.equal(at, all(r.take(), g.truncateTo.Load(), g.inbox.in.truncateTo, r.Status(0).Err != nil), want)
@@ -92,7 +92,7 @@ func TestRoundContinuesAfterOneGroupFails(t *testing.T) {
 		r.on("durable 6", func() error { panic("broken") })
 		volatile.sm.(*tracedMachine).volatile = true
 		r.truncator.timed.armed.Store(false)
-		r.running.Go(r.applier.loop)
+		r.running.Go(r.spiller.loop)
 		r.equal("a round", r.truncator.runTruncations([]truncation{{group: panics, upTo: 6}, {group: volatile, upTo: 7}, {group: sound, upTo: 8, settledOnly: true}}, nil), true)
 		r.equal("truncated", all(panics.truncateTo.Load(), volatile.truncateTo.Load(), sound.truncateTo.Load()), all(0, 0, 8))
 		r.equal("stopped", all(r.Status(0).Err != nil, r.Status(1).Err), all(true, nil))

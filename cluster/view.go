@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,16 +70,26 @@ type PendingView struct {
 // install. It returns ErrIndexPassed if a later entry is already applied. It blocks until the apply
 // loop has taken the request.
 func (e *Engine) ViewAt(g storage.RaftGroupID, index uint64) (*PendingView, error) {
-	gr := e.group(g)
-	if gr == nil {
-		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
+	gr, err := e.groupToView(g)
+	if err != nil {
+		return nil, err
 	}
 	s := &PendingView{group: gr, index: index, ready: make(chan struct{})}
-	if err := e.inApplyLoop(func() error { return e.applier.addPendingView(s) }); err != nil {
-		s.Close()
+	if err := gr.applier.call(func() error { return gr.addPendingView(s) }); err != nil {
 		return nil, fmt.Errorf("view state of group %d at %d: %w", g, index, err)
 	}
 	return s, nil
+}
+
+func (e *Engine) groupToView(id storage.RaftGroupID) (*raftGroup, error) {
+	g := e.group(id)
+	switch {
+	case g == nil:
+		return nil, fmt.Errorf("view state of group %d: %w", id, ErrNoGroup)
+	case !e.isRunning():
+		return nil, fmt.Errorf("view state of group %d: %w", id, ErrStopped)
+	}
+	return g, nil
 }
 
 // Wait blocks until the view is open and returns it. It fails if ctx is done, the replica skips the
@@ -137,21 +148,18 @@ func (s *PendingView) complete(p *StateView, err error) {
 // even if ctx is done earlier. It returns storage.ErrNoRoom if the spill needs more than half of
 // the free disk space.
 func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*StateView, error) {
-	gr := e.group(g)
-	if gr == nil {
-		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
-	}
-	if err := e.await(e.applier.call); err != nil { // make sure that the apply loop runs
-		return nil, fmt.Errorf("view state of group %d: %w", g, err)
+	gr, err := e.groupToView(g)
+	if err != nil {
+		return nil, err
 	}
 	gr.detachAll()
-	got := make(chan viewResult, 1)
-	req := &spillRequest{group: gr, view: got, givesWay: true}
+	got := make(chan spillResult, 1)
+	req := &spillRequest{group: gr, forView: true, givesWay: true, done: got}
 	if left, known := e.freeBytes(); known {
 		req.bytesLeft = new(max(left, 0) / 2)
 	}
-	e.applier.requestSpill(req)
-	var p viewResult
+	e.spiller.requests.push(req)
+	var p spillResult
 	select {
 	case p = <-got:
 	case <-e.ctx.Done():
@@ -178,11 +186,11 @@ func (e *Engine) SpilledView(ctx context.Context, g storage.RaftGroupID) (*State
 // PinnedView returns a view of the current state of group g at once, for short reads. The log keeps the view's unspilled entries
 // until ReleaseEntries or Close is called. Until then, another call for the group returns ErrBusy.
 func (e *Engine) PinnedView(g storage.RaftGroupID) (view *StateView, _ error) {
-	gr := e.group(g)
-	if gr == nil {
-		return nil, fmt.Errorf("view state of group %d: %w", g, ErrNoGroup)
+	gr, err := e.groupToView(g)
+	if err != nil {
+		return nil, err
 	}
-	err := e.inApplyLoop(func() error {
+	err = gr.applier.call(func() error {
 		if err := gr.checkStateUsable(); err != nil {
 			return err
 		}
@@ -193,7 +201,7 @@ func (e *Engine) PinnedView(g storage.RaftGroupID) (view *StateView, _ error) {
 		if !gr.pinnedFrom.CompareAndSwap(0, first) {
 			return ErrBusy
 		}
-		view = e.applier.openView(gr)
+		view = gr.openView()
 		return nil
 	})
 	if err != nil {
@@ -219,10 +227,51 @@ func (g *raftGroup) viewBlocksTruncation(upTo uint64) bool {
 	return first != 0 && upTo >= first
 }
 
-// viewResult is the apply loop's answer to a request for a view of a group's state. Either the
-// state's entries are all spilled or detached, or the log is pinned and StateMachine.SpilledView reads them
-// there.
-type viewResult struct {
-	view *StateView
-	err  error
+// addPendingView runs in the apply loop.
+func (g *raftGroup) addPendingView(s *PendingView) error {
+	switch {
+	case g.failure.Load() != nil:
+		return g.stoppedErr()
+	case g.appliedPos.Index > s.index:
+		return fmt.Errorf("%w: it is at %d", ErrIndexPassed, g.appliedPos.Index)
+	}
+	if g.pendingViews = slices.DeleteFunc(g.pendingViews, (*PendingView).isClosed); len(g.pendingViews) >= maxPendingViews {
+		return fmt.Errorf("%w: %d views are already pending", ErrDropped, len(g.pendingViews))
+	}
+	g.pendingViews = append(g.pendingViews, s)
+	if !g.installing { // otherwise the install calls completeViews when it has replaced the state
+		g.completeViews()
+	}
+	return nil
+}
+
+// completeViews completes the pending views whose index is reached or passed.
+func (g *raftGroup) completeViews() {
+	g.pendingViews = slices.DeleteFunc(g.pendingViews, func(s *PendingView) bool {
+		switch {
+		case g.appliedPos.Index == s.index:
+			s.complete(g.openView(), nil)
+		case g.appliedPos.Index > s.index:
+			s.complete(nil, fmt.Errorf("view state of group %d: %w: it is at %d", g.id, ErrIndexPassed, g.appliedPos.Index))
+		}
+		return g.appliedPos.Index >= s.index
+	})
+}
+
+// openView runs in the apply loop, between entries.
+func (g *raftGroup) openView() *StateView {
+	lower, upper := g.sm.KeyRange()
+	state := g.engine.cfg.State.SnapshotRange(lower, upper)
+	return &StateView{State: state, Lower: lower, Upper: upper, At: g.appliedPos, Conf: g.conf, group: g, unpin: g.engine.collector.pin(g, state)}
+}
+
+// openSnapshotView opens a view of the current state and pins the log. It runs in the apply loop,
+// between entries.
+func (g *raftGroup) openSnapshotView() (*StateView, error) {
+	if err := g.checkStateUsable(); err != nil {
+		return nil, err
+	}
+	g.logPinned.Store(true)
+	g.bytesAtSnapshot.Store(g.sizes.totalBytes())
+	return g.openView(), nil
 }

@@ -31,26 +31,6 @@ func TestViewWaitsForTheEndOfAnInstall(t *testing.T) {
 	})
 }
 
-// The rig checks at the end that the view was closed.
-func TestViewThatOpensAfterStopIsClosed(t *testing.T) {
-	withRig(t, func(r *engineRig) {
-		r.follower()
-		hold := make(chan struct{})
-		r.on("first", func() error { <-hold; return nil })
-		r.applier.call(func() { r.note("first") })
-		r.take()
-		resume := r.blockAt("second")
-		r.applier.call(func() { r.note("second") })
-		go func() { r.answered("view", nil, testkit.ErrorOf(r.ViewAt(0, 5))) }()
-		r.take()
-		close(hold) // the loop takes the next two calls together
-		r.expect("second")
-		go func() { r.is(r.Stop(context.Background()), nil) }()
-		r.expect("view stopped")
-		resume()
-	})
-}
-
 func TestSpilledViewGivesWayAndNamesALackOfSpace(t *testing.T) {
 	withRig(t, func(r *engineRig) {
 		r.cfg.FreeBytes = func() (int64, bool) { return -5, true }

@@ -12,13 +12,16 @@ func woken(ctx context.Context, wakeup <-chan struct{}) bool {
 	return ctx.Err() == nil && cadence.Receive(ctx, wakeup)
 }
 
+func (e *Engine) isRunning() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.started && e.ctx.Err() == nil
+}
+
 // await calls start and waits until start's callback is called. It returns ErrStopped if the engine
 // is not running or stops meanwhile.
 func (e *Engine) await(start func(done func())) error {
-	e.mu.Lock()
-	runs := e.started && e.ctx.Err() == nil
-	e.mu.Unlock()
-	if !runs {
+	if !e.isRunning() {
 		return ErrStopped
 	}
 	done := make(chan struct{})
@@ -32,15 +35,4 @@ func (e *Engine) await(start func(done func())) error {
 // writeSynced passes the given function to the log writer, which calls it to fill a batch. writeSynced then waits until that batch is synced.
 func (e *Engine) writeSynced(stage func(*raftlog.LogBatch)) error {
 	return e.await(func(done func()) { e.writer.enqueueSynced(stage, done) })
-}
-
-// inApplyLoop runs f in the apply loop, after the queued entries, and waits for it.
-func (e *Engine) inApplyLoop(f func() error) error {
-	var err error
-	if stopped := e.await(func(done func()) {
-		e.applier.call(func() { err = f(); done() })
-	}); stopped != nil {
-		return stopped
-	}
-	return err
 }

@@ -5,25 +5,33 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/waystation/waystation/storage"
 )
 
-// Work is what the log writer and the applier have done since the engine was opened. Each is one
-// goroutine for all raft groups, so neither can be busy for more than a second per second.
+// Work is what the log writer and the apply loops have done since the engine was opened. Each is one
+// goroutine, so none can be busy for more than a second per second.
 type Work struct {
 	LogTime   time.Duration // in synced writes
 	LogWrites uint64        // synced writes
 	LogBytes  uint64
-	ApplyTime time.Duration // including the entry that is being applied
+	// ApplyTimes has the time of each group's apply loop, including the entry that is being applied.
+	ApplyTimes map[storage.RaftGroupID]time.Duration
+	// ParallelApplies is how many of these loops can be busy at the same time.
+	ParallelApplies int
 }
 
-// Work returns the engine's totals. It reads them from the metrics, so the loops count nothing twice.
+// Work returns the engine's totals.
 func (e *Engine) Work() Work {
-	seconds := func(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+	applyTimes := map[storage.RaftGroupID]time.Duration{}
+	for _, g := range e.allGroups() {
+		applyTimes[g.id] = time.Duration(g.applyTimer.total.Load()) + g.applyTimer.current()
+	}
 	syncs := readHistogram(e.metrics.logSync)
 	return Work{
-		LogTime: seconds(syncs.GetSampleSum()), LogWrites: syncs.GetSampleCount(),
-		LogBytes:  uint64(readHistogram(e.metrics.logBatchBytes).GetSampleSum()),
-		ApplyTime: seconds(readHistogram(e.metrics.applySeconds).GetSampleSum() + e.longestCurrentApply()),
+		LogTime: time.Duration(syncs.GetSampleSum() * float64(time.Second)), LogWrites: syncs.GetSampleCount(),
+		LogBytes:   uint64(readHistogram(e.metrics.logBatchBytes).GetSampleSum()),
+		ApplyTimes: applyTimes, ParallelApplies: cap(e.applySemaphore),
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Headroom is the unused share of the most utilized of three resources: the CPU, the log writer and the
-// applier. It is measured with the present load, so it holds for any mix of packet sizes and workers.
+// apply loops. It is measured with the present load, so it holds for any mix of packet sizes and workers.
 //
 // Two other designs were rejected. The drain rate that admission measures (intake.RetrySchedule) exists
 // only during refusals, which a healthy node never has. A remembered peak rate is too optimistic as soon
@@ -62,7 +62,7 @@ func (c *Collector) Headroom() (ratio float64, known bool) {
 // utilizations returns the utilization of each resource between two samples. The samples must have different times.
 func utilizations(before, now sample, limit cpuLimit) (log, apply, cpu float64) {
 	elapsed := now.at.Sub(before.at)
-	return logUtilization(before.work, now.work, elapsed), share(now.work.ApplyTime-before.work.ApplyTime, elapsed, 1),
+	return logUtilization(before.work, now.work, elapsed), applyUtilization(before.work, now.work, elapsed),
 		limit.utilization(now.cpu-before.cpu, now.cpuWait-before.cpuWait, elapsed)
 }
 
@@ -107,6 +107,16 @@ func logUtilization(before, now cluster.Work, elapsed time.Duration) float64 {
 	}
 	fill := min(float64(now.LogBytes-before.LogBytes)/float64(writes)/fullWriteBytes, 1)
 	return fill * share(now.LogTime-before.LogTime, elapsed, 1)
+}
+
+// applyUtilization is that of the busiest apply loop, or that of the limit on all of them if that is higher.
+func applyUtilization(before, now cluster.Work, elapsed time.Duration) float64 {
+	var busiest, all time.Duration
+	for group, total := range now.ApplyTimes {
+		busy := max(total-before.ApplyTimes[group], 0) // a new replica starts at 0
+		busiest, all = max(busiest, busy), all+busy
+	}
+	return max(share(busiest, elapsed, 1), share(all, elapsed, float64(max(now.ParallelApplies, 1))))
 }
 
 // share returns which part of elapsed, on that many cores or goroutines, was busy, from 0 to 1.

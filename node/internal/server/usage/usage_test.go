@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/cluster"
 	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/testkit"
+	"github.com/waystation/waystation/storage"
 )
 
 // rig is a Collector whose sources the test sets. It runs in a bubble.
@@ -70,20 +71,37 @@ func (r *rig) after(d time.Duration, want map[string]float64) {
 	}
 }
 
+// applied sets the total time of each group's apply loop. Two loops can run at once.
+func (r *rig) applied(totals ...time.Duration) {
+	r.work.ParallelApplies, r.work.ApplyTimes = 2, map[storage.RaftGroupID]time.Duration{}
+	for group, total := range totals {
+		r.work.ApplyTimes[storage.RaftGroupID(group)] = total
+	}
+}
+
 const headroom = "server_headroom_ratio"
 
 func TestHeadroomFollowsTheBusiestResource(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.after(10*time.Second, map[string]float64{headroom: 1})
 		r.cpu += 2 * time.Second // of the 5 s that the quota allows
-		r.work.ApplyTime += time.Second
+		r.applied(time.Second)
 		r.after(10*time.Second, map[string]float64{"cpu": 0.4, "apply": 0.1, "log": 0, headroom: 0.6})
-		r.work.ApplyTime += 7 * time.Second
+		r.applied(8 * time.Second)
 		r.after(10*time.Second, map[string]float64{"cpu": 0, headroom: 0.3})
 		r.work.LogTime, r.work.LogWrites, r.work.LogBytes = 9*time.Second, 100, 100<<20
 		r.after(10*time.Second, map[string]float64{"log": 0.9, headroom: 0.1})
 		r.cpu += 6 * time.Second // a burst above the quota
 		r.after(10*time.Second, map[string]float64{headroom: 0})
+	})
+}
+
+func TestApplyIsLimitedForEachPartitionAndForAll(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.applied(6*time.Second, time.Second, time.Second)
+		r.after(10*time.Second, map[string]float64{"apply": 0.6})
+		r.applied(12*time.Second, 7*time.Second, 7*time.Second)
+		r.after(10*time.Second, map[string]float64{"apply": 0.9})
 	})
 }
 
@@ -119,7 +137,7 @@ func TestWaitDoesNotFallWhenAThreadEnds(t *testing.T) {
 
 func TestASecondScraperDoesNotShortenTheWindow(t *testing.T) {
 	withRig(t, func(r *rig) {
-		r.work.ApplyTime += 8 * time.Second
+		r.applied(8 * time.Second)
 		r.after(15*time.Second, map[string]float64{"apply": 8.0 / 15})
 		r.after(time.Second, map[string]float64{"apply": 8.0 / 16})
 		r.after(14*time.Second, map[string]float64{"apply": 0})
