@@ -8,6 +8,7 @@ import (
 	"github.com/waystation/waystation/actors/intake"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/inflight"
 )
 
@@ -66,6 +67,7 @@ type partitionLoop struct {
 // again. In all other cases the outcome is unknown. The sender must then resend with the same id or position,
 // so that Apply recognises a duplicate.
 func (p *Partition) run() {
+	cpulabel.Set()
 	for {
 		if !p.loop.pipeline.oldestIsReported() {
 			select {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/storage"
 )
@@ -44,6 +45,7 @@ func (a *applier) start() {
 	var ctx context.Context
 	ctx, a.cancel = context.WithCancel(a.engine.ctx)
 	a.engine.running.Go(func() {
+		cpulabel.Set()
 		defer close(a.ended)
 		for woken(ctx, a.jobs.wakeup) {
 			a.passEdges.Add(1)

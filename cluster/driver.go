@@ -6,6 +6,7 @@ import (
 	"runtime/debug"
 
 	"github.com/waystation/waystation/cluster/replica"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 )
 
@@ -54,6 +55,7 @@ func (d *raftDriver) call(done func()) {
 }
 
 func (d *raftDriver) loop() {
+	cpulabel.Set()
 	for d.groups.wait(d.engine.ctx) {
 		calls := d.calls.take()
 		groups := d.groups.take()

@@ -193,7 +193,7 @@ func makeFolder(o *options.Options) (string, error) {
 
 // startFleet starts the local nodes, and sets admin to the credentials of their administrator.
 func startFleet(ctx context.Context, o *options.Options, g fleet.Geography, dir string, admin *drive.Credentials, stderr io.Writer) (_ *fleet.Fleet, err error) {
-	spec := fleet.Spec{Cluster: filepath.Base(dir), Replication: o.Replication, Lossy: o.Has(options.PowerLoss), Seed: o.Seed, LogBytes: o.LogLimit, MemoryLimit: o.Scenario.MemoryLimit()}
+	spec := fleet.Spec{Cluster: filepath.Base(dir), Replication: o.Replication, Partitions: o.Partitions, Lossy: o.Has(options.PowerLoss), Seed: o.Seed, LogBytes: o.LogLimit, MemoryLimit: o.Scenario.MemoryLimit()}
 	spec.HaltsInSplits = o.Scenario.Doubling.Kills
 	if spec.Security, *admin, err = secureNodes(o.Secure, dir); err != nil {
 		return nil, err

@@ -96,7 +96,7 @@ func nodeConfig(spec *fleet.Spec) config.Config {
 	cfg.Name, cfg.ClusterName, cfg.DataDir, cfg.Join = spec.Name, spec.Cluster, spec.DataDir, spec.Join
 	cfg.Listen, cfg.HTTP = spec.Addresses.GRPC, spec.Addresses.HTTP
 	cfg.Gossip, cfg.Peer = spec.Addresses.Gossip, spec.Addresses.Peer
-	cfg.Replication, cfg.Zone = spec.Replication, spec.Zone
+	cfg.Replication, cfg.Zone, cfg.Partitions = spec.Replication, spec.Zone, cmp.Or(spec.Partitions, cfg.Partitions)
 	cfg.Compression = cmp.Or(os.Getenv("WAYSTATION_COMPRESSION"), cfg.Compression)
 	// Insecure is safe here: a node that is not on loopback is in the load test's private network.
 	cfg.GossipKeyFile, cfg.Insecure = spec.GossipKeyFile, !spec.Loopback()

@@ -7,6 +7,7 @@ import (
 	"github.com/waystation/waystation/actors/lease"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/fifo"
 )
 
@@ -78,7 +79,8 @@ type session struct {
 	inbox          []appliedOp
 	spareInbox     []appliedOp
 	wakeRequested  bool
-	running        bool // the pump is running
+	running        bool           // the pump is running
+	pumpLabel      cpulabel.Label // used by the pump
 }
 
 // appliedOp is a finished command or read barrier in a session's inbox.
@@ -177,6 +179,7 @@ func (s *session) startPumpLocked() {
 
 // pump processes the inbox and then requests grants, until there is nothing left to do.
 func (s *session) pump() {
+	s.pumpLabel.Set()
 	for {
 		s.mu.Lock()
 		if len(s.inbox) == 0 && !s.wakeRequested {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/cpulabel"
 )
 
 // acceptPause is the delay after a failed Accept, which usually means that file descriptors ran
@@ -87,6 +88,7 @@ func (t *Transport) removePending(c net.Conn) {
 
 // serveConn detects an accepted connection's protocol and serves it.
 func (t *Transport) serveConn(raw net.Conn) {
+	cpulabel.Set()
 	defer t.untrack(raw)
 	conn, first, err := t.detectProtocol(raw)
 	switch {

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/cpulabel"
 )
 
 const (
@@ -36,6 +37,7 @@ func (p *peer) startAppends() (stop func()) {
 
 // appendLoop keeps an append connection open while the peer is far. It runs until ctx ends.
 func (p *peer) appendLoop(ctx context.Context) {
+	cpulabel.Set()
 	for ctx.Err() == nil && cadence.Receive(ctx, p.outbox.farWakeup) {
 		if !p.outbox.usesFarQueue() {
 			continue

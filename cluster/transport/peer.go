@@ -12,6 +12,7 @@ import (
 
 	"github.com/waystation/waystation/cluster/identity"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/cpulabel"
 )
 
 // stableConnTime is how long a connection must last to reset the back-off to its minimum.
@@ -86,6 +87,7 @@ func (p *peer) dropAll(items []queuedMessage, reason string) {
 
 // loop keeps a connection open until the peer is forgotten or the transport stops.
 func (p *peer) loop() {
+	cpulabel.Set()
 	var snapshots sync.WaitGroup
 	snapshots.Go(p.snapshotLoop)
 	defer snapshots.Wait()

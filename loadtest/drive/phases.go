@@ -68,7 +68,7 @@ func (r *testRun) applyLoad(ctx context.Context) {
 	if s, ok := r.scenario.(loadCompanion); ok {
 		r.spawn(&load, func() error { return s.runDuringLoad(loading) })
 	}
-	if r.o.Profile != "" {
+	if r.takesProfiles() {
 		r.spawn(&load, func() error { return r.profile(ctx) })
 	}
 	var stages sync.WaitGroup

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -12,24 +13,35 @@ import (
 
 	"github.com/waystation/waystation/client"
 	"github.com/waystation/waystation/loadtest/fleet"
+	"github.com/waystation/waystation/loadtest/report"
 )
 
-// profile writes CPU profiles of the load test and the nodes, taken over the measured period, to
-// the --profile folder. A node serves its profile on loopback only.
+// takesProfiles reports whether the nodes are profiled. A profile costs CPU time, so it is taken only with --profile or --partitions.
+func (r *testRun) takesProfiles() bool {
+	return r.o.Profile != "" || r.o.Partitions != 0 && r.o.KeepsNodesRunning() && r.o.Scenario.Name == ""
+}
+
+// profile takes CPU profiles of the nodes over the measured period, and records their busiest goroutine. With --profile, it writes
+// them to that folder, with one of the load test. A node serves its profile on loopback only.
 func (r *testRun) profile(ctx context.Context) error {
-	if err := os.MkdirAll(r.o.Profile, 0o755); err != nil {
-		return fmt.Errorf("profile: %w", err)
-	}
 	info, err := r.inspector().Cluster(ctx)
 	if err != nil {
 		return fmt.Errorf("profile: find the nodes: %w", err)
 	}
 	sleep(ctx, r.o.Warmup-r.clock.now())
 	var all sync.WaitGroup
-	defer all.Wait()
-	r.spawn(&all, func() error { return r.profileSelf(ctx) })
+	if r.o.Profile != "" {
+		r.spawn(&all, func() error { return r.profileSelf(ctx) })
+	}
+	busiest := make([]*report.Busiest, len(info.Nodes))
 	for i, n := range info.Nodes {
-		r.spawn(&all, func() error { return r.profileNode(ctx, i+1, n) })
+		r.spawn(&all, func() (err error) { busiest[i], err = r.profileNode(ctx, i+1, n); return err })
+	}
+	all.Wait()
+	for _, b := range busiest {
+		if b != nil && (r.figures.Busiest == nil || b.Share > r.figures.Busiest.Share) {
+			r.figures.Busiest = b
+		}
 	}
 	return nil
 }
@@ -40,34 +52,39 @@ func (r *testRun) profileLength() time.Duration {
 }
 
 func (r *testRun) profileSelf(ctx context.Context) error {
-	return r.profileTo("loadtest", func(w io.Writer) error {
-		if err := pprof.StartCPUProfile(w); err != nil {
-			return err
-		}
-		sleep(ctx, r.profileLength())
-		pprof.StopCPUProfile()
-		return nil
-	})
-}
-
-func (r *testRun) profileNode(ctx context.Context, number int, n client.NodeInfo) error {
-	path := fmt.Sprintf("/debug/pprof/profile?seconds=%d", r.profileLength()/time.Second)
-	return r.profileTo(fmt.Sprintf("node-%d", number), func(w io.Writer) error {
-		return fleet.Fetch(ctx, &r.cfg.Credentials.Config, n.HTTP, path, func(profile io.Reader) error {
-			_, err := io.Copy(w, profile)
-			return err
-		})
-	})
-}
-
-func (r *testRun) profileTo(name string, write func(io.Writer) error) error {
-	f, err := os.Create(filepath.Join(r.o.Profile, name+".pprof"))
-	if err != nil {
-		return fmt.Errorf("profile: %w", err)
+	var data bytes.Buffer
+	if err := pprof.StartCPUProfile(&data); err != nil {
+		return fmt.Errorf("profile loadtest: %w", err)
 	}
-	if err := write(f); err != nil {
-		_ = f.Close()
+	sleep(ctx, r.profileLength())
+	pprof.StopCPUProfile()
+	return r.saveProfile("loadtest", data.Bytes())
+}
+
+func (r *testRun) profileNode(ctx context.Context, number int, n client.NodeInfo) (*report.Busiest, error) {
+	var data []byte
+	name, path := fmt.Sprintf("node-%d", number), fmt.Sprintf("/debug/pprof/profile?seconds=%d", r.profileLength()/time.Second)
+	err := fleet.Fetch(ctx, &r.cfg.Credentials.Config, n.HTTP, path, func(body io.Reader) (err error) { data, err = io.ReadAll(body); return err })
+	switch {
+	case r.o.Profile != "" && err != nil:
+		return nil, fmt.Errorf("profile %s: %w", name, err)
+	case err != nil:
+		return nil, nil // nobody has asked for the profile, and the node may be busy with another one
+	case r.o.Profile != "":
+		if err := r.saveProfile(name, data); err != nil {
+			return nil, err
+		}
+	}
+	return report.FindBusiest(data)
+}
+
+func (r *testRun) saveProfile(name string, data []byte) error {
+	err := os.MkdirAll(r.o.Profile, 0o755)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(r.o.Profile, name+".pprof"), data, 0o644)
+	}
+	if err != nil {
 		return fmt.Errorf("profile %s: %w", name, err)
 	}
-	return f.Close()
+	return nil
 }

@@ -30,6 +30,8 @@ type Spec struct {
 	Join string
 	// Replication is the number of replicas per partition.
 	Replication int
+	// Partitions is the number of partitions of a new cluster. 0 means the default.
+	Partitions int
 	// Lossy makes a kill lose unsynced data. Seed decides which data is lost.
 	Lossy bool
 	Seed  uint64

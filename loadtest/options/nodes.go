@@ -4,6 +4,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+
+	"github.com/waystation/waystation/internal/protocol/partition"
 )
 
 // MaxNodes is the most nodes that a test can start.
@@ -16,6 +18,8 @@ const quorumNodes = 3
 func (o *Options) validateNodes(need rule) {
 	need(o.Nodes >= 1 && o.Nodes <= MaxNodes, "--nodes %d: must be 1 to %d", o.Nodes, MaxNodes)
 	need(slices.Contains([]int{1, 3, 5}, o.Replication), "--replication %d: must be 1, 3 or 5", o.Replication)
+	need(o.Partitions >= 0 && o.Partitions <= partition.MaxCount, "--partitions %d: must be 1 to %d", o.Partitions, partition.MaxCount)
+	need(o.Partitions == 0 || o.Targets == "" && o.Data == "" && o.PrefillIDs == 0, "--partitions: works only for a new local cluster; leave --target, --data and --prefill-ids out")
 	if o.Targets != "" {
 		for target := range strings.SplitSeq(o.Targets, ",") {
 			_, port, err := net.SplitHostPort(strings.TrimSpace(target))
@@ -61,4 +65,9 @@ func (o *Options) validateData(need rule) {
 	need(o.PrefillIDs <= 0 || oneLocalNode, "--prefill-ids: works only with one local node; leave --target, --nodes and --grow out")
 	need(o.LogLimit == 0 || o.Targets == "" && o.LogLimit >= 1<<20, "--log-limit: must be 1MiB or more, and works only with local nodes")
 	need(o.Data == "" || oneLocalNode, "--data: works only with one local node; leave --target, --nodes and --grow out")
+}
+
+// KeepsNodesRunning reports whether every node runs undisturbed through the measured period.
+func (o *Options) KeepsNodesRunning() bool {
+	return len(o.Faults) == 0 && !o.ChangesNodes() && o.Scenario.Name != Backlog
 }

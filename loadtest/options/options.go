@@ -60,6 +60,8 @@ type Options struct {
 	NodesGiven bool
 	// Replication is the number of replicas per partition, if there are enough nodes.
 	Replication int
+	// Partitions is the number with which a local cluster starts. 0 means the node's default.
+	Partitions int
 	// Grow lists the cluster sizes to step through. Each gets an equal share of the test, or longer
 	// if the change needs it. Empty means no change.
 	Grow []int
@@ -200,7 +202,7 @@ func (o *Options) Validate() error {
 	need(o.Skew == 0 || o.Workload == Synthetic, "--skew %v: applies only to --workload synthetic", o.Skew)
 	need(o.Together >= 1 && o.Together <= o.Window, "--together %d: must be 1 to --window packets, %d", o.Together, o.Window)
 	need(o.Together <= 1 || o.Workload == Synthetic && o.Scenario.Name == "", "--together: works only with --workload synthetic and without a scenario")
-	need(o.Profile == "" || len(o.Faults) == 0 && !o.ChangesNodes() && o.Scenario.Name != Backlog,
+	need(o.Profile == "" || o.KeepsNodesRunning(),
 		"--profile: needs a steady load on nodes that keep running; leave --fault, --rolling-restart, --grow and --scenario backlog out")
 	need(o.Rate >= 0 && o.Rate <= 1e8, "--rate %v: must be 0 (closed loop) to 100000000 packets per second", o.Rate)
 	need(o.Window >= 1 && o.Window <= 1<<20, "--window %d: must be 1 to %d packets", o.Window, 1<<20)

@@ -64,6 +64,7 @@ func newFlagSet(o *Options, phases *string) *flag.FlagSet {
 	fs.SetOutput(io.Discard)
 	fs.IntVar(&o.Nodes, "nodes", o.Nodes, "`N` Number of local nodes to start, as processes in a temporary folder: 1 to 9.")
 	fs.IntVar(&o.Replication, "replication", o.Replication, "`N` Replicas per partition: 1, 3 or 5.")
+	fs.IntVar(&o.Partitions, "partitions", o.Partitions, "`N` Partitions of the local cluster, instead of the 6 that a node creates by default. A load without faults or a scenario is then profiled, to print the share of the busiest goroutine. That costs some speed.")
 	fs.Func("grow", "`N,N,...` Resize the cluster to each size in turn, such as 1,3,1. Each size gets an equal share of the test, and the load lasts until the last size is reached.", parsedInto(&o.Grow, parseGrow))
 	fs.BoolVar(&o.RollingRestart, "rolling-restart", o.RollingRestart, "Drain and restart each node in turn, spread over --duration. The load lasts until all nodes are back.")
 	fs.StringVar(&o.Targets, "target", o.Targets, "`HOST:PORT,...` Test running nodes instead of starting local ones. Give their gRPC addresses (port 7400 by default). WAYSTATION_KEY, WAYSTATION_KEY_FILE, WAYSTATION_TLS_CA and the other WAYSTATION_TLS variables apply as on the command line. The key needs admin, or publish and read with --phases publish.")

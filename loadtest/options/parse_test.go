@@ -93,6 +93,8 @@ func TestParseRefuses(t *testing.T) {
 		{"--nodes 10", "1 to 9"},
 		{"--nodes 0", "1 to 9"},
 		{"--nodes 3 --replication 2", "1, 3 or 5"},
+		{"--partitions 1025", "1 to 1024"},
+		{"--partitions 24 --target 127.0.0.1:7400", "a new local cluster"},
 		{"--nodes 3 --target a:1", "leave one of them out"},
 		{"--target http://127.0.0.1:7401", `--target "http://127.0.0.1:7401": must be a node's gRPC address`},
 		{"--target http://localhost", "such as 127.0.0.1:7400"},

@@ -28,6 +28,8 @@ type Report struct {
 	RSSMb              *float64 `json:"rss_mb"` // MiB
 	CPUSPerMillion     *float64 `json:"cpu_s_per_million"`
 	DiskBytesPerPacket *float64 `json:"disk_bytes_per_packet"`
+	// Busiest is nil if the nodes were not profiled, or were almost idle.
+	Busiest *Busiest `json:"busiest,omitempty"`
 
 	Nodes      int    `json:"nodes"`
 	Partitions int    `json:"partitions"`
@@ -53,7 +55,8 @@ type Figures struct {
 	Partitions     int
 	Seed           uint64
 	// Usage covers the measured period, except for the memory peak. It is nil with --target.
-	Usage *Usage
+	Usage   *Usage
+	Busiest *Busiest
 }
 
 // Usage is the local nodes' resource use. A negative value means unknown.
@@ -86,7 +89,7 @@ func New(t verify.Totals, f Figures) Report {
 	r := Report{
 		Totals: t, AckMs: f.Ack, DeliveryMs: f.Delivery, MaxGapMs: round(float64(f.Gap.Microseconds()) / 1000),
 		Nodes: f.Nodes, Partitions: f.Partitions, Seed: f.Seed,
-		Verdict: Verdict(t),
+		Verdict: Verdict(t), Busiest: f.Busiest,
 	}
 	if s := f.Measured.Seconds(); s > 0 {
 		r.AckedPerS, r.SettledPerS = round(float64(f.Acked)/s), round(float64(f.Settled)/s)
@@ -178,6 +181,9 @@ func (r *Report) rows(worked bool) (rows [][2]string) {
 		line("nodes", "%d with %d partitions: %s", r.Nodes, r.Partitions, usage)
 	} else {
 		line("nodes", "%d with %d partitions", r.Nodes, r.Partitions)
+	}
+	if r.Busiest != nil {
+		line("goroutines", "%v", r.Busiest)
 	}
 	if r.Scenario != nil {
 		for _, text := range r.Scenario.Lines {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waystation/waystation/actors"
 	"github.com/waystation/waystation/actors/refuse"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/protocol/apikey"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	"github.com/waystation/waystation/internal/protocol/namespace"
@@ -55,6 +56,7 @@ func newPublishStream(c *Calls, stream grpc.ServerStream, buffer *sync.Pool) *pu
 // run serves the stream. wg counts the goroutine of readLoop, which ends soon after run returns,
 // because gRPC then cancels the stream.
 func (p *publishStream) run(wg *sync.WaitGroup) error {
+	cpulabel.Set()
 	codec.AnnouncePacked(p.stream.Context())
 	wg.Go(func() { p.EndReading(p.readLoop()) })
 	defer p.close()

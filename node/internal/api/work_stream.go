@@ -15,6 +15,7 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	"github.com/waystation/waystation/internal/protocol/namespace"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -84,6 +85,7 @@ func (w *workStream) namespace() namespace.Ref { return namespace.FromContext(w.
 
 // run serves the stream, beginning with its first request. wg tracks the reading goroutine. opened may be nil; it runs before any response.
 func (w *workStream) run(first *waystationv1.WorkRequest, wg *sync.WaitGroup, opened func() error) error {
+	cpulabel.Set()
 	if err := w.open(first); err != nil {
 		return err
 	}

@@ -3,6 +3,8 @@ package member
 import (
 	"net"
 	"sync"
+
+	"github.com/waystation/waystation/internal/cpulabel"
 )
 
 // sharedListener passes the peer port's connections to one gRPC server after another. It is needed
@@ -48,6 +50,7 @@ type serverListener struct {
 
 // Accept waits for a connection, until this listener or the shared one is closed.
 func (p *serverListener) Accept() (net.Conn, error) {
+	cpulabel.Set() // for the next connection's goroutines
 	select {
 	case <-p.quit:
 		return nil, net.ErrClosed

@@ -14,6 +14,7 @@ import (
 	"github.com/waystation/waystation/actors/delivery"
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -84,6 +85,7 @@ var errUnsentPackets = status.Error(codes.Unavailable, "packets may have been le
 
 // serve runs the stream until it ends, and closes its session.
 func (d *deliverStream) serve(readers *sync.WaitGroup) error {
+	cpulabel.Set()
 	defer d.session.Close()
 	opened := &peerv1.DeliverResponse{Opened: &peerv1.DeliverOpened{Redelivered: uint32(d.session.Redelivered())}}
 	if err := d.stream.SendMsg(opened); err != nil {

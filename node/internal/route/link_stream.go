@@ -13,6 +13,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -28,6 +29,7 @@ var errSilent = errors.New("no answer within the answer timeout")
 
 // run opens a stream whenever there are packets to send, until the link is closed.
 func (l *forwardLink) run() {
+	cpulabel.Set()
 	defer close(l.stopped)
 	delay := cadence.Backoff{Min: minReconnectDelay, Max: maxReconnectDelay}
 	for {

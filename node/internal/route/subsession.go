@@ -16,6 +16,7 @@ import (
 	"github.com/waystation/waystation/actors/refuse"
 	"github.com/waystation/waystation/actors/repository"
 	"github.com/waystation/waystation/internal/cadence"
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	peerv1 "github.com/waystation/waystation/internal/protocol/waystation/peer/v1"
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
@@ -105,6 +106,7 @@ const closeTimeout = 5 * time.Second
 
 // run keeps a stream open until the session ends.
 func (x *subSession) run() {
+	cpulabel.Set()
 	defer x.cancel()
 	stop := context.AfterFunc(x.s.r.ctx, x.cancel)
 	defer stop()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/node/internal/httpapi"
 )
 
@@ -41,6 +42,7 @@ func newLimitListener(l net.Listener, limit, more int) *limitListener {
 
 // Accept implements net.Listener.
 func (l *limitListener) Accept() (net.Conn, error) {
+	cpulabel.Set() // for the next connection's goroutines
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil {
