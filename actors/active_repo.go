@@ -129,6 +129,7 @@ func (r *activeRepo) reassign(p *Partition, repo string, hash uint64) {
 	r.usedAt.Store(int64(p.relay.now()))
 	r.flow.Reuse()
 	r.mailbox.memory.filter.Reuse()
+	r.mailbox.ours.Store(p.dispatcher)
 	r.mailbox.reopen()
 }
 

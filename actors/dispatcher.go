@@ -4,13 +4,16 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/internal/fifo"
 	"github.com/waystation/waystation/internal/prefetch"
 )
 
-// actorDispatcher runs actors on a few long-lived goroutines. Protoactor's own dispatcher starts a
+// actorDispatcher runs one partition's actors on a few long-lived goroutines. Protoactor's own dispatcher starts a
 // goroutine for each run, and each of those has to grow its stack again. Actors do not
 // wait for each other, so a few goroutines suffice. growIfStuck adds one if they are all blocked.
+//
+// Actors do wait for their partition's state. If partitions shared a dispatcher, a slow one would block all of its goroutines.
 type actorDispatcher struct {
 	mu               sync.Mutex
 	ready            *sync.Cond
@@ -24,8 +27,9 @@ type actorDispatcher struct {
 	done             sync.WaitGroup
 }
 
-func newActorDispatcher() *actorDispatcher {
-	d := &actorDispatcher{maxGoroutines: 2*runtime.GOMAXPROCS(0) + 2}
+// newActorDispatcher returns the dispatcher for one of that many partitions.
+func newActorDispatcher(partitions int) *actorDispatcher {
+	d := &actorDispatcher{maxGoroutines: max(2, (2*runtime.GOMAXPROCS(0)+2)/partitions)}
 	d.ready = sync.NewCond(&d.mu)
 	return d
 }
@@ -63,6 +67,7 @@ func (d *actorDispatcher) startLocked() {
 const taskPrefetchDistance = 2
 
 func (d *actorDispatcher) runTasks() {
+	cpulabel.Set()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for {

@@ -12,7 +12,7 @@ import (
 
 // Each stuck actor blocks one goroutine, and the other actors still run.
 func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
-	d := newActorDispatcher()
+	d := newActorDispatcher(1)
 	block := make(chan struct{})
 	for range d.maxGoroutines {
 		d.Schedule(func() { <-block })
@@ -33,7 +33,7 @@ func TestStuckActorsDoNotStopTheDispatcher(t *testing.T) {
 
 // Everything scheduled runs once, from whichever goroutine, and before close ends.
 func TestDispatcherRunsAll(t *testing.T) {
-	d := newActorDispatcher()
+	d := newActorDispatcher(1)
 	var ran atomic.Int64
 	var senders sync.WaitGroup
 	for range 4 {
@@ -52,7 +52,7 @@ func TestDispatcherRunsAll(t *testing.T) {
 
 func TestDispatcherGrowsOnlyWhenItIsStuck(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
-		d, block := newActorDispatcher(), make(chan struct{})
+		d, block := newActorDispatcher(1), make(chan struct{})
 		d.maxGoroutines = 2
 		step := func(what string, want int, do func()) {
 			t.Helper()
@@ -76,7 +76,7 @@ func TestDispatcherGrowsOnlyWhenItIsStuck(t *testing.T) {
 }
 
 func TestClosingDispatcherRunsWhatIsQueued(t *testing.T) {
-	d, order := newActorDispatcher(), ""
+	d, order := newActorDispatcher(1), ""
 	d.close()
 	d.Schedule(func() { order += "a" })
 	d.Schedule(func() { order += "b" })

@@ -39,8 +39,10 @@ type Mailbox struct {
 
 	invoker    actor.MessageInvoker
 	dispatcher actor.Dispatcher
-	runFunc    func()
-	memory     *actorMemory // the allocation that contains the mailbox, or nil
+	// ours replaces dispatcher if it is set. It changes when the actor is reused in another partition.
+	ours    atomic.Pointer[actorDispatcher]
+	runFunc func()
+	memory  *actorMemory // the allocation that contains the mailbox, or nil
 
 	// inline backs the queues while they are short, as they are for most actors.
 	inline struct {
@@ -123,7 +125,7 @@ func (m *Mailbox) wakeLocked() {
 }
 
 func (m *Mailbox) schedule() {
-	if d, ours := m.dispatcher.(*actorDispatcher); ours {
+	if d := m.ours.Load(); d != nil {
 		d.enqueue(actorTask{run: m.runFunc, memory: m.memory})
 		return
 	}

@@ -180,7 +180,7 @@ func TestMailboxCloseIfIdleRace(t *testing.T) {
 	for range 200 {
 		var handled atomic.Int64
 		box := newMailbox(1000, 1<<20)
-		d := newActorDispatcher()
+		d := newActorDispatcher(1)
 		box.RegisterHandlers(countingInvoker{&handled}, d)
 		var admitted atomic.Int64
 		var senders sync.WaitGroup

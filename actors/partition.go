@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/asynkron/protoactor-go/actor"
+
 	"github.com/waystation/waystation/actors/applied"
 	"github.com/waystation/waystation/actors/census"
 	"github.com/waystation/waystation/actors/intake"
@@ -58,12 +60,14 @@ type Partition struct {
 	*applied.State
 	*maintenance.Spiller
 
-	id       repository.PartitionID
-	group    storage.RaftGroupID
-	relay    *Relay
-	registry actorRegistry
-	recent   census.Recent
-	commits  timing.Commits
+	id             repository.PartitionID
+	group          storage.RaftGroupID
+	relay          *Relay
+	registry       actorRegistry
+	dispatcher     *actorDispatcher
+	withDispatcher actor.PropsOption
+	recent         census.Recent
+	commits        timing.Commits
 
 	packetRefusalFunc    atomic.Pointer[func(bytes int) *refuse.Refusal] // see RefusePacketsWhile
 	checksDiskLimitUntil atomic.Int64                                    // on the relay's clock; see checkDiskLimit
@@ -107,6 +111,8 @@ func newPartition(r *Relay, id repository.PartitionID) *Partition {
 	p.group, p.Spiller = p.Group(), maintenance.NewSpiller(p.State)
 	p.registry.partition, p.recent.Partitions, p.commits.Partitions = p, divisor, divisor
 	p.loop.packer.partition = p
+	p.dispatcher = newActorDispatcher(divisor)
+	p.withDispatcher = actor.WithDispatcher(p.dispatcher)
 	return p
 }
 

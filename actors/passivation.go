@@ -24,7 +24,9 @@ func (r *Relay) runPassivation() {
 			return
 		case <-timer.C:
 			timer.Reset(cadence.Until(time.Now(), passivationInterval))
-			r.dispatcher.growIfStuck()
+			for _, p := range r.Partitions() {
+				p.dispatcher.growIfStuck()
+			}
 			r.passivateIdle()
 			if !r.manyActors() {
 				r.spareActors.stopUnused()

@@ -133,12 +133,35 @@ func TestOffersRacePassivation(t *testing.T) {
 
 func TestPassivationTickUnblocksTheDispatcher(t *testing.T) {
 	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
-		block, d := make(chan struct{}), h.relay.dispatcher
+		block, d := make(chan struct{}), h.relay.Partition(h.relay.PartitionOf([]byte("r"))).dispatcher
 		defer close(block)
 		for range d.maxGoroutines {
 			d.Schedule(func() { <-block })
 		}
 		testkit.Equal(t, "answer", h.publish(actorstest.PlainPacket("r", "x"))[0].code(), "OK")
+	})
+}
+
+func TestBlockedActorsDelayNoOtherPartition(t *testing.T) {
+	withRelay(t, nil, func(t *testing.T, h *relayHarness) {
+		block, other := make(chan struct{}), h.relay.PartitionOf([]byte("free"))
+		var senders sync.WaitGroup
+		defer senders.Wait()
+		defer close(block)
+		h.relay.onPacket = func(repo string, _ any) {
+			if repo != "free" {
+				<-block
+			}
+		}
+		for i := range 400 {
+			if repo := fmt.Sprint("r", i); h.relay.PartitionOf([]byte(repo)) != other {
+				senders.Go(func() { h.publish(actorstest.PlainPacket(repo, "x")) })
+			}
+		}
+		actorstest.Pass(0)
+		began := time.Now()
+		testkit.Equal(t, "answer", h.publish(actorstest.PlainPacket("free", "x"))[0].code(), "OK")
+		testkit.Equal(t, "waited for more goroutines", time.Since(began) >= passivationInterval, false)
 	})
 }
 

@@ -93,9 +93,10 @@ func (g *actorRegistry) spawn(repo string, hash uint64, filterLost bool) *active
 	r := &x.repo
 	r.mailbox.init(relay.cfg.MailboxPackets, relay.cfg.MailboxBytes)
 	r.mailbox.memory = x
+	r.mailbox.ours.Store(g.partition.dispatcher)
 	r.usedAt.Store(int64(relay.now()))
 	props := x.props.Configure(
-		actor.WithProducer(x.produce), actor.WithMailbox(func() actor.Mailbox { return &r.mailbox }), relay.withDispatcher,
+		actor.WithProducer(x.produce), actor.WithMailbox(func() actor.Mailbox { return &r.mailbox }), g.partition.withDispatcher,
 	)
 	pid, err := relay.root.SpawnNamed(props, strconv.FormatUint(relay.lastActorID.Add(1), 10))
 	if err != nil {

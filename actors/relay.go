@@ -60,8 +60,6 @@ type Relay struct {
 	system             *actor.ActorSystem
 	root               *actor.RootContext
 	supervisor         *supervisor
-	dispatcher         *actorDispatcher
-	withDispatcher     actor.PropsOption
 	lastActorID        atomic.Uint64
 	activeActors       atomic.Int64
 	removedActors      atomic.Int64 // total since the start
@@ -127,8 +125,7 @@ func NewRelay(cfg Config, proposer Proposer, state *storage.State, logger *slog.
 		r.beatTimer = m
 		r.loops.Go(m.run)
 	}
-	r.supervisor, r.dispatcher = newSupervisor(r), newActorDispatcher()
-	r.withDispatcher = actor.WithDispatcher(r.dispatcher)
+	r.supervisor = newSupervisor(r)
 	r.system = actor.NewActorSystem(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
 			return slog.New(warningsOnlyHandler{logger.Handler()}) // the supervisor logs failures in more detail
@@ -271,7 +268,9 @@ func (r *Relay) Stop(ctx context.Context) (err error) {
 		r.loops.Wait()
 		r.spareActors.stopAll()
 		r.supervisor.close()
-		r.dispatcher.close()
+		for _, p := range r.withLoop {
+			p.dispatcher.close()
+		}
 		r.system.Shutdown()
 	})
 	return err

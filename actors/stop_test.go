@@ -42,7 +42,7 @@ func TestStopWaitsForGoroutines(t *testing.T) {
 	type stopper interface{ Stop(context.Context) error }
 	for name, start := range map[string]func(*relayHarness, func()) stopper{
 		"loop":  func(h *relayHarness, f func()) stopper { h.relay.loops.Go(f); return h.relay },
-		"actor": func(h *relayHarness, f func()) stopper { h.relay.dispatcher.Schedule(f); return h.relay },
+		"actor": func(h *relayHarness, f func()) stopper { h.relay.Partition(0).dispatcher.Schedule(f); return h.relay },
 	} {
 		testkit.Bubble(t, func(t *testing.T) {
 			var ended atomic.Bool

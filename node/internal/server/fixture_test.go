@@ -49,7 +49,7 @@ func (w *watchedInstance) Lock(name string) (io.Closer, error) {
 
 func (w *watchedInstance) Write(b []byte) (int, error) { return len(b), w.onBanner() }
 
-func newWatchedRun(t *testing.T) *watchedInstance {
+func newWatchedRun(t testing.TB) *watchedInstance {
 	cfg := config.Default()
 	cfg.Name, cfg.ClusterName, cfg.Join, cfg.Partitions = "self", "fixture", "none", 2
 	cfg.Listen, cfg.HTTP, cfg.Gossip, cfg.Peer = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
