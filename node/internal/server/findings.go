@@ -89,6 +89,9 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	if n.strain.busyMinutes.Load() >= strainedMinutes {
 		add(overview.LowHeadroom, "repos --by rate", "for %d minutes, the node has had less than %.0f%% spare capacity in its CPU, or for writing or applying its log", strainedMinutes, 100*minHeadroom)
 	}
+	if n.strain.idleCoreMinutes.Load() >= strainedMinutes {
+		add(overview.IdleCores, "repos --by rate", "for %d minutes, a partition has been busy for at least half of the time, while the node had cores to spare", strainedMinutes)
+	}
 	if n.strain.largeMinutes.Load() >= strainedMinutes {
 		add(overview.MemoryHigh, "", "for %d minutes, the process has used more memory than its --memory-limit", strainedMinutes)
 	}
@@ -110,8 +113,8 @@ func (n *node) machineFindings() (list []*waystationv1.Finding) {
 	return list
 }
 
-// strain has two counters of consecutive minutes: minutes near the node's capacity, and minutes with too much memory in use.
-type strain struct{ busyMinutes, largeMinutes atomic.Int64 }
+// strain counts consecutive minutes: near the node's capacity, with too much memory in use, and with cores that its partitions cannot use.
+type strain struct{ busyMinutes, largeMinutes, idleCoreMinutes atomic.Int64 }
 
 func (n *node) watchStrain(ctx context.Context, in *instance) {
 	system, ownsProcess := host.ThisSystem(), in.hooks.HeapLimit == 0 && in.hooks.OnEmbeddedReady == nil
@@ -122,8 +125,9 @@ func (n *node) watchStrain(ctx context.Context, in *instance) {
 		}
 	}
 	for cadence.Next(ctx, time.Minute, nil) {
-		headroom, known := meter.Headroom()
-		count(&n.strain.busyMinutes, known && headroom < minHeadroom)
+		u, known := meter.Utilization()
+		count(&n.strain.busyMinutes, known && u.Headroom() < minHeadroom)
+		count(&n.strain.idleCoreMinutes, known && u.LacksPartitions())
 		use, _ := system.Process(os.Getpid())
 		count(&n.strain.largeMinutes, ownsProcess && use.Resident > in.resources.memory)
 	}

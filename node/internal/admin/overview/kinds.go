@@ -21,6 +21,7 @@ const (
 	ClockOff            Kind = "clock_off"
 	Refusals            Kind = "refusals"
 	LowHeadroom         Kind = "low_headroom"
+	IdleCores           Kind = "idle_cores"
 	MemoryHigh          Kind = "memory_high"
 	CertificateExpiring Kind = "certificate_expiring"
 	NodeStalled         Kind = "node_stalled"
@@ -130,6 +131,7 @@ var kinds = []kindInfo{
 	{nodeChanging, notice, "A node is starting or leaving", "Wait until it has finished before you stop another node."},
 	{nodeInsecure, notice, "A node is not secured", "Set up TLS and keys, unless everybody who can reach the node is trusted."},
 	{fewPartitions, notice, "The cluster has more nodes than partitions", "Double the partitions with `partitions double`, or let the cluster do that with `partitions auto --max N`."},
+	{IdleCores, notice, "A node has more cores than its partitions can use", "Double the partitions with `partitions double`. That does not help if one repository causes most of the load."},
 	{upgradePending, notice, "The upgrade is not finished", "Upgrade the cluster once you no longer need to go back to the previous version."},
 }
 

@@ -45,25 +45,36 @@ func (w *window) advance(now sample) sample {
 	return w.older
 }
 
-// Headroom returns the current value of the headroom metric. The second result is false if the system does not report CPU time.
-func (c *Collector) Headroom() (ratio float64, known bool) {
+// Utilization has the share of each resource that is used, from 0 to 1.
+type Utilization struct{ Log, Apply, CPU float64 }
+
+// Headroom is the value of the headroom metric.
+func (u Utilization) Headroom() float64 { return 1 - max(u.Log, u.Apply, u.CPU) }
+
+// LacksPartitions reports whether a growing load would saturate the partitions while a third of the cores or more are idle.
+// Below half of the partitions' capacity, that is too far off to predict.
+func (u Utilization) LacksPartitions() bool { return u.Apply >= 0.5 && u.CPU <= u.Apply*2/3 }
+
+// Utilization measures the time since an earlier call. The second result is false if the system does not report CPU time.
+func (c *Collector) Utilization() (u Utilization, known bool) {
 	c.mu.Lock()
 	now := c.takeSample()
 	before := c.window.advance(now)
 	c.mu.Unlock()
 	if !now.at.After(before.at) || now.cpu == 0 {
-		return 0, false
+		return u, false
 	}
 	limit, _, _ := c.readCPULimit()
-	log, apply, cpu := utilizations(before, now, limit)
-	return 1 - max(cpu, log, apply), true
+	return utilizations(before, now, limit), true
 }
 
 // utilizations returns the utilization of each resource between two samples. The samples must have different times.
-func utilizations(before, now sample, limit cpuLimit) (log, apply, cpu float64) {
+func utilizations(before, now sample, limit cpuLimit) Utilization {
 	elapsed := now.at.Sub(before.at)
-	return logUtilization(before.work, now.work, elapsed), applyUtilization(before.work, now.work, elapsed),
-		limit.utilization(now.cpu-before.cpu, now.cpuWait-before.cpuWait, elapsed)
+	return Utilization{
+		Log: logUtilization(before.work, now.work, elapsed), Apply: applyUtilization(before.work, now.work, elapsed),
+		CPU: limit.utilization(now.cpu-before.cpu, now.cpuWait-before.cpuWait, elapsed),
+	}
 }
 
 func (c *Collector) collectHeadroom(ch chan<- prometheus.Metric, limit cpuLimit) {
@@ -77,14 +88,14 @@ func (c *Collector) collectHeadroom(ch chan<- prometheus.Metric, limit cpuLimit)
 	if !now.at.After(before.at) {
 		return
 	}
-	log, apply, cpu := utilizations(before, now, limit)
-	c.utilization.Send(ch, log, "log")
-	c.utilization.Send(ch, apply, "apply")
+	u := utilizations(before, now, limit)
+	c.utilization.Send(ch, u.Log, "log")
+	c.utilization.Send(ch, u.Apply, "apply")
 	if now.cpu == 0 {
 		return // the CPU is the usual limit, so a headroom without it would mislead
 	}
-	c.utilization.Send(ch, cpu, "cpu")
-	c.headroom.Send(ch, 1-max(cpu, log, apply))
+	c.utilization.Send(ch, u.CPU, "cpu")
+	c.headroom.Send(ch, u.Headroom())
 }
 
 // cpuLimit is the CPU that the process may use. threads can run at the same time; a quota may allow fewer

@@ -50,9 +50,9 @@ func (s *PackShare) Share() float64 {
 func (s *PackShare) adjust() {
 	now := s.meter.takeSample()
 	limit, _, _ := s.meter.readCPULimit()
-	log, _, cpu := utilizations(s.last, now, limit)
+	u := utilizations(s.last, now, limit)
 	skipped := math.Float64frombits(s.skipped.Load())
-	if cpu > max(log, busyCPU) && s.logFill() < fullLog {
+	if u.CPU > max(u.Log, busyCPU) && s.logFill() < fullLog {
 		skipped += packStep
 	} else {
 		skipped -= packStep * float64(now.at.Sub(s.last.at)/packInterval) // one step per elapsed interval, so that the share recovers during idle time

@@ -105,6 +105,12 @@ func TestApplyIsLimitedForEachPartitionAndForAll(t *testing.T) {
 	})
 }
 
+func TestOnlyBusyPartitionsBesideIdleCoresAreTooFew(t *testing.T) {
+	for u, want := range map[Utilization]bool{{Apply: 0.9, CPU: 0.3}: true, {Apply: 0.9, CPU: 0.8}: false, {Apply: 0.2, CPU: 0.01}: false} {
+		testkit.Equal(t, fmt.Sprintf("%+v", u), u.LacksPartitions(), want)
+	}
+}
+
 func TestSmallWritesDoNotSaturateTheLog(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.work = cluster.Work{LogTime: 10 * time.Second, LogWrites: 5000, LogBytes: 5000 * 16 << 10}
