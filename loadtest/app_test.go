@@ -133,9 +133,9 @@ const short = " --warmup 100ms --duration 1s --window 256 --json - "
 func TestPublishAndReadBack(t *testing.T) {
 	profiles := filepath.Join(t.TempDir(), "new")
 	for ids, more := range map[string]string{"position": "", "id": " --rate 500 --profile " + profiles} {
-		stdout, stderr := passes(t, "--workload synthetic --repos 50 --phases publish --resend 0.2 --seed 7 --ids "+ids+more)
+		stdout, stderr := passes(t, "--workload synthetic --repos 50 --phases publish --resend 0.2 --seed 7 --partitions 3 --ids "+ids+more)
 		r := decode(t, stdout)
-		if r.Settled != 0 || r.Seed != 7 {
+		if r.Settled != 0 || r.Seed != 7 || r.Partitions != 3 {
 			t.Errorf("got %+v", r)
 		}
 		// Each packet is resent with probability 1/5. A busy machine sends few packets, so allow

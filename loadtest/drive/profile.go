@@ -65,12 +65,10 @@ func (r *testRun) profileNode(ctx context.Context, number int, n client.NodeInfo
 	var data []byte
 	name, path := fmt.Sprintf("node-%d", number), fmt.Sprintf("/debug/pprof/profile?seconds=%d", r.profileLength()/time.Second)
 	err := fleet.Fetch(ctx, &r.cfg.Credentials.Config, n.HTTP, path, func(body io.Reader) (err error) { data, err = io.ReadAll(body); return err })
-	switch {
-	case r.o.Profile != "" && err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("profile %s: %w", name, err)
-	case err != nil:
-		return nil, nil // nobody has asked for the profile, and the node may be busy with another one
-	case r.o.Profile != "":
+	}
+	if r.o.Profile != "" {
 		if err := r.saveProfile(name, data); err != nil {
 			return nil, err
 		}
