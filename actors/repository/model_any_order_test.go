@@ -263,7 +263,7 @@ func (m *referenceModel) resetAttempts(l *modelLane) {
 
 // dropExpired ends an expired packet without a dead letter. The dead letter of an earlier delivery remains.
 func (m *referenceModel) dropExpired(r *modelRepo, l *modelLane, p *modelPacket) {
-	r.lose(l, p)
+	r.lose(l, p, m.now)
 	l.lost[p.seq] = modelLoss{}
 	if _, dead := l.dead[p.seq]; dead && m.level() >= LevelProgress {
 		m.sel.seen["dead letter outlives its replay"]++

@@ -18,8 +18,9 @@ import (
 
 // modelCancels is what the model knows about a repository's cancelled packets.
 type modelCancels struct {
-	records map[Seq]*modelCancel // by the packet's first sequence
-	erased  []Seq
+	records  map[Seq]*modelCancel // by the packet's first sequence
+	erased   []Seq
+	erasedIn map[Seq]uint64 // the entry's index
 	// retired has the ids that are not used again. They ended while their packet was a dead letter or only
 	// kept, so it depends on housekeeping whether a redrive or a seek restores them.
 	retired map[string]bool
@@ -153,7 +154,7 @@ func (m *referenceModel) checkWithdrawal(r *modelRepo, seq Seq, erase bool, res 
 		m.rememberCancel(r, seq, c)
 	}
 	if erase {
-		r.cancels.erased = append(r.cancels.erased, seq)
+		r.cancels.erased, r.cancels.erasedIn[seq] = append(r.cancels.erased, seq), m.index()
 	}
 	var names []string
 	for _, g := range c.groups {

@@ -194,7 +194,7 @@ func (m *referenceModel) endOne(action DeadAction, g GroupID, r *modelRepo, seq 
 		l.blocked = 0
 	}
 	if action == DeadDiscard {
-		r.lose(l, p)
+		r.lose(l, p, m.now)
 	}
 	switch {
 	case action == DeadDiscard && held:

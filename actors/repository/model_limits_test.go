@@ -66,7 +66,7 @@ func (g *modelGroup) window(x modelLimit) *modelWindow {
 
 // add charges n to all windows of a kind. Those of the group's first limits count even while these are not set.
 func (g *modelGroup) add(kind Resource, tenant bool, at int64, n uint64) *modelCharge {
-	x, all := &modelCharge{at, n}, modelLimits(&g.cfg)
+	x, all := &modelCharge{at: at, n: n}, modelLimits(&g.cfg)
 	all[modelLimit{modelOwn, kind, minute}] = 1
 	maps.DeleteFunc(all, func(limit modelLimit, _ uint64) bool { return limit.scope == modelTenant })
 	if tenant { // the lease's tenant counts it even if its limits were removed meanwhile
@@ -81,16 +81,21 @@ func (g *modelGroup) add(kind Resource, tenant bool, at int64, n uint64) *modelC
 }
 
 type modelCharge struct {
-	at int64
-	n  uint64
+	at            int64
+	n             uint64
+	freeForTenant bool
 }
 
 type modelWindow []*modelCharge
 
 // sum adds up the unexpired charges. All charges in a time step expire together, slightly more than a period after the step's last charge.
-func (w *modelWindow) sum(period, now int64) (n uint64) {
+func (w *modelWindow) sum(limit modelLimit, now int64) (n uint64) {
+	period := int64(limit.period)
 	step, kept := period/64, period+min(period/32, 2*second)
 	for _, x := range *w {
+		if x.freeForTenant && limit.scope == modelTenant {
+			continue
+		}
 		if slices.ContainsFunc(*w, func(y *modelCharge) bool { return y.at/step == x.at/step && y.at+kept > now }) {
 			n += x.n
 		}
@@ -160,7 +165,7 @@ func (m *referenceModel) charge(r *modelRepo, l *modelLane, p *modelPacket, x mo
 	for limit, most := range limits {
 		used := leases
 		if limit.kind != ResourceSlots {
-			used = g.window(limit).sum(int64(limit.period), m.now)
+			used = g.window(limit).sum(limit, m.now)
 		} else if limit.scope == modelTenant {
 			used = tenantLeases
 		}
@@ -198,6 +203,9 @@ func (m *referenceModel) discharge(l *modelLane, s *Settle) {
 	g, c := l.group, l.charges
 	if c.trialOf != 0 && c.trialOf == g.hold.Epoch && (s.Kind == SettleDone || s.Kind == SettleDead) {
 		g.hold.Answers++
+	}
+	if s.Uncharged && c.tenant && m.level() >= LevelProgress {
+		c.packets.freeForTenant, c.cost.freeForTenant, c.tenant = true, true, false
 	}
 	if s.Unstarted > 0 && m.first().state.LevelCombined() {
 		if c.packets.n = 0; s.Cost == nil {

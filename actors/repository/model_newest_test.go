@@ -37,6 +37,8 @@ type modelValue struct {
 type modelLoss struct {
 	successor Seq
 	until     int64 // the packet's status must report the removal at least until this time
+	// replaceable is set if the packet was removed again after the record of its successor may have expired.
+	replaceable bool
 }
 
 func TestCostlyWorkAgainstModel(t *testing.T) {
@@ -277,7 +279,7 @@ func (m *referenceModel) supersede(r *modelRepo, l *modelLane, older, newer Seq)
 		m.sel.seen["unblocked by a successor"]++
 	}
 	v.replaces, v.oldest, v.since = v.replaces+1+old.replaces, min(v.oldest, old.oldest), min(v.since, old.since)
-	l.lost[older] = modelLoss{newer, m.now + hour}
+	l.lost[older] = modelLoss{successor: newer, until: m.now + hour}
 	r.end(l, r.packets[older-1], "superseded")
 	if longest := &l.longest[r.packets[newer-1].priority]; l.combined && (*longest == 0 || v.since <= l.values[*longest].since) {
 		*longest = newer
@@ -324,6 +326,9 @@ func (m *referenceModel) checkReplaces(r *modelRepo, l *modelLane, got *GrantedP
 func (m *referenceModel) checkLoss(l *modelLane, p *modelPacket, got *PacketStatus) bool {
 	want, lost := l.lost[p.seq]
 	says := got.State == StateSuperseded || got.Skipped != 0
+	if want.replaceable && got.Skipped != 0 {
+		want.successor = 0
+	}
 	if says && (!lost || got.Successor != want.successor) || !says && want.until > m.now && l.dead[p.seq].reason == 0 {
 		m.t.Fatalf("entry %d: %q/%d in group %d stands at %+v, want %+v", m.index(), p.repo, p.seq, l.group.cfg.ID, got, want)
 	}
@@ -331,9 +336,9 @@ func (m *referenceModel) checkLoss(l *modelLane, p *modelPacket, got *PacketStat
 }
 
 // lose records that a packet was removed from the lane. It does so for each sequence that the packet has had.
-func (r *modelRepo) lose(l *modelLane, p *modelPacket) {
+func (r *modelRepo) lose(l *modelLane, p *modelPacket, now int64) {
 	for _, x := range r.copiesOf(cmp.Or(p.first, p.seq)) {
-		l.lost[x.seq] = modelLoss{successor: l.lost[x.seq].successor}
+		l.lost[x.seq] = modelLoss{successor: l.lost[x.seq].successor, replaceable: l.lost[x.seq].until <= now}
 	}
 }
 
@@ -347,7 +352,7 @@ func (m *referenceModel) cancelInGroup(r *modelRepo, g GroupID, named *modelPack
 		}
 		_, earlier := l.lost[first]
 		if removed := len(c.groups) > 0; removed {
-			r.lose(l, named)
+			r.lose(l, named, m.now)
 			l.lost[first] = modelLoss{until: m.now + hour}
 			m.sel.seen["cancelled in a group"]++
 		}

@@ -364,7 +364,7 @@ func (m *referenceModel) adoptLane(g *modelGroup, r *modelRepo, finished Priorit
 			l.blocked = 0
 		}
 		if was {
-			r.lose(l, p)
+			r.lose(l, p, m.now)
 			l.lost[p.seq] = modelLoss{}
 			r.end(l, p, "done")
 			m.sel.seen["passed"]++

@@ -197,7 +197,7 @@ func newModelIn(t testing.TB, seed uint64, ns namespace.ID, level uint64) *refer
 	for i := range repos {
 		m.repos = append(m.repos, &modelRepo{
 			name: ns.Qualify(fmt.Sprintf("acme/repo\x00%d", i)), producers: map[string]*modelProducer{}, ids: map[string]modelID{},
-			lanes: map[GroupID]*modelLane{}, cancels: modelCancels{records: map[Seq]*modelCancel{}, retired: map[string]bool{}},
+			lanes: map[GroupID]*modelLane{}, cancels: modelCancels{records: map[Seq]*modelCancel{}, retired: map[string]bool{}, erasedIn: map[Seq]uint64{}},
 		})
 	}
 	if ns == namespace.Default {
