@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -256,6 +257,7 @@ func (g *groupLedger) begin(ctx context.Context, worker string, lease time.Durat
 	g.recordLease(r, cmp.Or(lease, g.settings.longestLease))
 	last := g.lastCallByRepo[d.RepoID]
 	again := d.RedriveOf != 0 || g.redriven
+	shortName, _, _ := strings.Cut(d.RepoID, wire.UnorderedMarker) // a retry of a repository includes its unordered packets
 	switch {
 	case d.RedriveOf == 0 && d.Sequence != p.sequence:
 		g.violate("%s: %s was delivered as #%d", g.name, p, d.Sequence)
@@ -268,7 +270,7 @@ func (g *groupLedger) begin(ctx context.Context, worker string, lease time.Durat
 	case w.overtakenBy != nil && d.RedriveOf == 0:
 		g.violate("%s: %s comes to %s only now (token %d, context ended by: %v): %s began %v ago",
 			g.name, p, worker, d.LeaseToken, context.Cause(ctx), w.overtakenBy.packet, time.Since(w.overtakenBy.begun))
-	case d.RedriveOf == 0 && time.Now().Before(p.firstSentAt.Add(p.send.DeliverAfter-logTimeUnit)) && p.firstSentAt.After(g.retriedUntil[d.RepoID]):
+	case d.RedriveOf == 0 && time.Now().Before(p.firstSentAt.Add(p.send.DeliverAfter-logTimeUnit)) && p.firstSentAt.After(g.retriedUntil[shortName]):
 		g.violate("%s: %s came after %v, it was to wait for %v", g.name, p, time.Since(p.firstSentAt), p.send.DeliverAfter)
 	}
 	other = g.recordHolder(r)
