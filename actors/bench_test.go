@@ -4,11 +4,10 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/waystation/waystation/actors/internal/actorstest"
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/protocol/wire"
 )
 
@@ -56,7 +55,7 @@ func benchmarkOffer(b *testing.B, ids bool) {
 	h.proposer.KeepLogs = false
 	b.ReportAllocs()
 	b.ResetTimer()
-	before := cpuTime(b)
+	before := host.CPUTime()
 	var wg sync.WaitGroup
 	sinks := make([]*benchSink, streams)
 	for s := range streams {
@@ -76,19 +75,9 @@ func benchmarkOffer(b *testing.B, ids bool) {
 		calls += s.calls.Load()
 	}
 	b.StopTimer()
-	b.ReportMetric(float64(cpuTime(b)-before)/float64(total), "cpu-ns/packet")
+	b.ReportMetric(float64(host.CPUTime()-before)/float64(total), "cpu-ns/packet")
 	b.ReportMetric(float64(total)/b.Elapsed().Seconds(), "packets/s")
 	b.ReportMetric(float64(total)/float64(calls), "receipts/call")
-}
-
-// cpuTime returns the CPU time of the process. Unlike elapsed time, it is meaningful on a busy
-// machine.
-func cpuTime(b *testing.B) time.Duration {
-	var use syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &use); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(use.Utime.Nano() + use.Stime.Nano())
 }
 
 type benchFrame struct {

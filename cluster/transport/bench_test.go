@@ -3,13 +3,12 @@ package transport
 import (
 	"fmt"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -37,15 +36,6 @@ func (m *receiveMeter) await(n int64) {
 	}
 }
 
-// cpu is the processor time of this process so far.
-func cpu(b *testing.B) time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
 // BenchmarkTwoPeers sends entries to two peers, as a leader does, over
 // loopback; bytes are those of the entries, counted once per peer. cpu-ns/B is
 // what both ends cost together.
@@ -68,7 +58,7 @@ func benchTwoPeers(b *testing.B, size int) {
 	b.ReportAllocs()
 	frames := a.metric("frames_sent_total")
 	b.ResetTimer()
-	used := cpu(b)
+	used := host.CPUTime()
 	for i := range b.N {
 		m.await(int64(2*i) - window)
 		for to := 2; to <= 3; to++ {
@@ -78,7 +68,7 @@ func benchTwoPeers(b *testing.B, size int) {
 		}
 	}
 	m.await(int64(2 * b.N))
-	used = cpu(b) - used
+	used = host.CPUTime() - used
 	b.StopTimer()
 	b.ReportMetric(float64(2*b.N)/(a.metric("frames_sent_total")-frames), "msgs/frame")
 	b.ReportMetric(float64(used)/float64(2*b.N*size), "cpu-ns/B")
@@ -166,14 +156,14 @@ func BenchmarkHeartbeats(b *testing.B) {
 	b.ReportAllocs()
 	frames := a.metric("frames_sent_total")
 	b.ResetTimer()
-	used := cpu(b)
+	used := host.CPUTime()
 	for i := range b.N {
 		for g := range storage.RaftGroupID(64) {
 			a.Send(g, []*pb.Message{heartbeat(1, 2)})
 		}
 		m.await(int64(64 * (i + 1)))
 	}
-	used = cpu(b) - used
+	used = host.CPUTime() - used
 	b.StopTimer()
 	b.ReportMetric((a.metric("frames_sent_total")-frames)/float64(b.N), "frames/round")
 	b.ReportMetric(float64(used)/float64(b.N), "cpu-ns/round")

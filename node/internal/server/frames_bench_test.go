@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/protocol/codec"
 	"github.com/waystation/waystation/internal/protocol/wire"
 	"github.com/waystation/waystation/internal/testkit"
@@ -84,13 +84,13 @@ func benchmarkFrames(b *testing.B, size, ahead int) {
 		}
 	}
 	publish(framesRepos) // each repository has its actor then
-	syncs, used := syncsOf(n), cpuUsed(b)
+	syncs, used := syncsOf(n), host.CPUTime()
 	b.ResetTimer()
 	begin := f.sent
 	publish(begin + b.N)
 	b.StopTimer()
 	packets := float64(f.sent - begin)
-	b.ReportMetric(float64((cpuUsed(b)-used).Nanoseconds())/1000/packets, "cpu-µs/packet")
+	b.ReportMetric(float64((host.CPUTime()-used).Nanoseconds())/1000/packets, "cpu-µs/packet")
 	b.ReportMetric((syncsOf(n)-syncs)/packets, "fsyncs/packet")
 	b.ReportMetric(packets/b.Elapsed().Seconds(), "packets/s")
 	n.stop()
@@ -107,11 +107,4 @@ func syncsOf(n *node) (syncs float64) {
 		syncs += v
 	}
 	return syncs
-}
-
-// cpuUsed is this process's time on the processors.
-func cpuUsed(b *testing.B) time.Duration {
-	var use syscall.Rusage
-	testkit.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &use))
-	return time.Duration(use.Utime.Nano() + use.Stime.Nano())
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waystation/waystation/client"
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/testkit"
 	"github.com/waystation/waystation/node/config"
 )
@@ -68,7 +69,7 @@ func benchmarkBacklog(b *testing.B, group string, repos, delivered int) {
 	n := start(b, dataDir(b), func(c *config.Config) { c.MemoryLimit = config.GiB })
 	n.must("POST /v1/groups", group, nil)
 	c, content := dial(b, n.Addresses.GRPC), make([]byte, 100)
-	used := cpuUsed(b)
+	used := host.CPUTime()
 	b.ResetTimer()
 	for i := range b.N {
 		testkit.NoError(b, c.PublishAsync(b.Context(), &client.Packet{RepoID: fmt.Sprint("r", i%repos), Content: content}, func(_ client.Receipt, err error) {
@@ -89,6 +90,6 @@ func benchmarkBacklog(b *testing.B, group string, repos, delivered int) {
 		return true
 	})
 	b.StopTimer()
-	b.ReportMetric(float64((cpuUsed(b)-used).Nanoseconds())/1000/float64(b.N), "cpu-µs/packet")
+	b.ReportMetric(float64((host.CPUTime()-used).Nanoseconds())/1000/float64(b.N), "cpu-µs/packet")
 	n.stop()
 }
