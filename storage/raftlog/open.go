@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,11 +32,13 @@ type LogConfig struct {
 	// kept for reuse, so a node needs disk space for at least four segments.
 	SegmentBytes int64
 	Nonce        func() uint64 // returns each segment's nonce; nil: random
+	// Encoders is how many goroutines may copy and sum the entries of a large commit. Below 2, the committing goroutine does it.
+	Encoders int
 }
 
 // DefaultLogConfig returns the settings for a node with 1 GiB of memory or more.
 func DefaultLogConfig(dir string) LogConfig {
-	return LogConfig{Dir: dir, Logger: slog.Default(), SegmentBytes: 64 << 20}
+	return LogConfig{Dir: dir, Logger: slog.Default(), SegmentBytes: 64 << 20, Encoders: runtime.GOMAXPROCS(0) / 4}
 }
 
 // Validate returns all invalid settings in one error.

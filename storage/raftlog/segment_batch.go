@@ -2,9 +2,7 @@ package raftlog
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/waystation/waystation/storage"
 )
@@ -17,12 +15,7 @@ type segmentBatch struct {
 	entries    []entryChunk // header and whole data of each op that has chunks, in order
 	bodyLen    uint64
 	descriptor []byte
-	// chunkStart is space for the address and the head of one chunk, which would otherwise be allocated.
-	chunkStart [chunkAddressSize + chunkOverhead]byte
 }
-
-// chunkAddressSize is the size of the nonce and the offset, which a chunk's checksum starts with.
-const chunkAddressSize = 8 + 4
 
 // NewBatch returns an empty batch. It reuses a free batch if there is one.
 func (l *segmentLog) NewBatch(int) storage.KVBatch {
@@ -92,34 +85,4 @@ func (b *segmentBatch) describe(f *segmentFrame, nonce uint64) error {
 	f.ops, f.bodyLen = b.ops, uint32(b.bodyLen)
 	b.descriptor = f.appendDescriptor(b.descriptor[:0], nonce)
 	return nil
-}
-
-// encode appends the described frame to w.
-func (b *segmentBatch) encode(w *blockWriter, f *segmentFrame, nonce uint64) {
-	w.append(b.descriptor)
-	entries := b.entries
-	for i := range b.ops {
-		if o := &b.ops[i]; o.kind <= opRelocated {
-			b.encodeEntry(w, o, &entries[0], f.bodyOffset()+int64(o.off), nonce)
-			entries = entries[1:]
-		}
-	}
-	w.append(b.descriptor)
-}
-
-// encodeEntry appends an entry's chunks, which will be at off. It copies each chunk right after it
-// has summed it, while the chunk is in the processor's cache.
-func (b *segmentBatch) encodeEntry(w *blockWriter, o *frameOp, whole *entryChunk, off int64, nonce uint64) {
-	address, head := b.chunkStart[:chunkAddressSize], b.chunkStart[chunkAddressSize:]
-	binary.BigEndian.PutUint64(address, nonce)
-	putChunkHeader(head[crcSize+entryKeySize:], whole)
-	for n := range chunkCount(len(whole.data)) {
-		data := whole.data[n*chunkDataSize:][:chunkLen(len(whole.data), n)]
-		binary.BigEndian.PutUint32(address[8:], uint32(off+int64(n)*chunkStride))
-		putEntryKey(head[crcSize:], o.group, o.index, uint32(n))
-		crc := crc32.Update(crc32.Checksum(address, castagnoli), castagnoli, head[crcSize:])
-		binary.BigEndian.PutUint32(head, crc32.Update(crc, castagnoli, data))
-		w.append(head)
-		w.append(data)
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waystation/waystation/internal/cpulabel"
 	"github.com/waystation/waystation/storage"
 )
 
@@ -48,6 +49,7 @@ type segmentLog struct {
 	retiring     []retiringSegment
 	closed       bool
 	blocks       *blockWriter
+	encoder      frameEncoder
 	sectorFrames sectorFrames
 	gap          frameGap // used during replay only
 	freeBatches  storage.FreeList[segmentBatch]
@@ -78,6 +80,7 @@ func newSegmentLog(c *LogConfig, faults storage.FaultRecorder) *segmentLog {
 		fs: &storage.RetryFS{FS: cmp.Or(c.FS, storage.RealDisk()), Dir: c.Dir, Store: "log", Log: c.Logger}, syncDelayer: findSyncDelayer(c.FS),
 		dir: c.Dir, segmentBytes: c.SegmentBytes, log: c.Logger, faults: faults, newNonce: c.Nonce, index: newSegmentIndex(),
 		blocks: newBlockWriter(c.SegmentBytes / 16), cleanupWanted: make(chan struct{}, 1), detached: map[uint32]*detachedFile{},
+		encoder: frameEncoder{encoders: make([]cpulabel.Label, max(c.Encoders, 0))},
 	}
 	if l.newNonce == nil {
 		l.newNonce = randomNonce
@@ -154,7 +157,7 @@ func (l *segmentLog) writeFrame(b *segmentBatch, sync bool) error {
 	}
 	through := writeThrough{segment: s, delayer: l.syncDelayer, enabled: sync && l.durableSeq == l.lastSeq && l.blocks.fitsOneWrite(int(f.end()-int64(f.off)))}
 	l.blocks.begin(&through, s.parallelWriter(), int64(f.off))
-	b.encode(l.blocks, &f, s.header.nonce)
+	l.encoder.encode(l.blocks, b, &f, s.header.nonce)
 	if err := l.blocks.finish(); err != nil {
 		return &storage.FileError{Op: "write", Name: s.path, Err: err}
 	}

@@ -22,7 +22,7 @@ const (
 // rewrites that block, as the page cache would. The old bytes are rewritten unchanged, so they
 // survive even if the block is torn.
 //
-// A frame is one call of begin, calls of append, and one call of finish. The parts of a long frame
+// A frame is one call of begin, calls of append and reserve, and one call of finish. The parts of a long frame
 // can be written by goroutines while the next part is filled. They may then reach the disk in any
 // order, as unsynced blocks always may. A frame of one part starts no goroutine.
 type blockWriter struct {
@@ -77,6 +77,16 @@ func (w *blockWriter) append(p []byte) {
 		n := copy(w.buf[w.used:], p)
 		w.used, p = w.used+n, p[n:]
 	}
+}
+
+// reserve adds n bytes to the frame, and returns them. The caller must fill them before it calls append or finish. reserve
+// returns nil if they do not fit into the current part.
+func (w *blockWriter) reserve(n int) []byte {
+	if !w.fitsOneWrite(n) {
+		return nil
+	}
+	w.used += n
+	return w.buf[w.used-n : w.used]
 }
 
 func (w *blockWriter) writeFullPart() {
