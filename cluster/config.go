@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -84,7 +85,8 @@ type Config struct {
 	// election; it waits longer if the voters are far apart. HeartbeatTicks is the number of ticks between a leader's heartbeats.
 	Tick                          time.Duration
 	ElectionTicks, HeartbeatTicks int
-	// Drivers is the number of goroutines that run the groups' raft cores.
+	// Drivers is the number of goroutines that run the groups' raft cores. Raft copies each proposal in such a goroutine, so
+	// a large machine needs more of them.
 	Drivers int
 
 	// CacheBytes limits the entry cache of a group on its leader, which reads recent entries to
@@ -165,7 +167,7 @@ func DefaultConfig() Config {
 		Tick:               50 * time.Millisecond,
 		ElectionTicks:      10,
 		HeartbeatTicks:     3,
-		Drivers:            2,
+		Drivers:            max(2, runtime.GOMAXPROCS(0)/4),
 		CacheBytes:         8 << 20,
 		FollowerCacheBytes: 2 << 20,
 		GroupLogBytes:      256 << 20,
