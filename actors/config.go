@@ -71,6 +71,8 @@ type Config struct {
 	// HasNoFollowers reports whether a raft group has no other replica, which makes its entries cheap. It
 	// must not block. Nil means always.
 	HasNoFollowers func(g storage.RaftGroupID) bool
+	// CachedEntry is as in applied.Config.
+	CachedEntry func(g storage.RaftGroupID, index uint64, n int) []byte
 	// QuorumRoundTrip returns the round-trip time from this node to a majority of a raft group. It must not block. If it is nil, that time counts as 0.
 	QuorumRoundTrip func(g storage.RaftGroupID) time.Duration
 	// SpillPressure reports how far the spill is behind the log's growth: 0 if the log has space, 1 at

@@ -105,7 +105,7 @@ func newPartition(r *Relay, id repository.PartitionID) *Partition {
 	divisor := r.Layout().Divisor(id)
 	p.State = applied.New(id, r.state, applied.Config{
 		Machine: r.cfg.Machine.Divided(divisor / r.cfg.Partitions), Log: r.proposer, Damaged: r.cfg.Damaged, Reloaded: r.requestIDLoad, OnSeal: p.onSeal,
-		Leading: func() bool { return p.term.Load() != 0 },
+		Leading: func() bool { return p.term.Load() != 0 }, CachedEntry: r.cfg.CachedEntry,
 		Refused: func(why *refuse.Refusal) { r.metrics.countRefusals(why, 1) },
 	})
 	p.group, p.Spiller = p.Group(), maintenance.NewSpiller(p.State)

@@ -254,6 +254,20 @@ func (e *Engine) ReadAt(g storage.RaftGroupID, index uint64, off, n int, dst []b
 	return append(dst, data[off:off+n]...), nil
 }
 
+// CachedEntry returns the data of an applied entry without a copy, or nil if the entry is not cached. The caller will read n of its
+// bytes. It may keep the data, but must not modify it.
+func (e *Engine) CachedEntry(g storage.RaftGroupID, index uint64, n int) []byte {
+	gr := e.group(g)
+	if gr == nil || index > gr.applied.Load() {
+		return nil
+	}
+	data, ok := gr.cache.Data(index)
+	if ok {
+		e.cacheSizer.observeRead(gr, index, n)
+	}
+	return data
+}
+
 func (e *Engine) readUncached(g *raftGroup, index uint64, off, n int, dst []byte) ([]byte, error) {
 	e.cfg.Log.ReadAhead(g.id, index, off, n)
 	dst, err := g.readStored(index, off, n, dst)

@@ -82,6 +82,22 @@ func (s *State) PayloadSpan(refs []repository.Ref, dst []byte) ([]byte, bool) {
 	return dst, true
 }
 
+// CachedSpan returns the entry of several payloads, if it is in memory and all of them pass their checksums. refs must be in
+// ascending order. The entry is not empty, stays valid, and must not be modified.
+func (s *State) CachedSpan(refs []repository.Ref) (entry []byte, ok bool) {
+	if s.cfg.CachedEntry == nil {
+		return nil, false
+	}
+	first, last := refs[0], refs[len(refs)-1]
+	entry = s.cfg.CachedEntry(s.Group(), first.Index, int(last.Offset+last.Length-first.Offset))
+	for _, ref := range refs {
+		if uint64(ref.Offset)+uint64(ref.Length) > uint64(len(entry)) || !isIntact(entry[ref.Offset:][:ref.Length], ref) {
+			return nil, false
+		}
+	}
+	return entry, len(entry) > 0
+}
+
 func isIntact(payload []byte, ref repository.Ref) bool {
 	return len(payload) == int(ref.Length) && crc32.Checksum(payload, crc32.MakeTable(crc32.Castagnoli)) == ref.CRC
 }

@@ -25,6 +25,9 @@ type Config struct {
 	Machine repository.Options
 	// Log is the source of payloads.
 	Log Log
+	// CachedEntry returns the data of an applied entry if it is in memory, and otherwise nil. The caller will read n of its
+	// bytes. Nil means that no entry is in memory.
+	CachedEntry func(g storage.RaftGroupID, index uint64, n int) []byte
 	// Damaged reports a payload that fails its checksum. It returns true if other replicas have the
 	// payload and this replica will be replaced. Nil means that there are no other replicas.
 	Damaged func(g storage.RaftGroupID, err error) bool

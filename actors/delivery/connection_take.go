@@ -45,7 +45,7 @@ func (x *handout) replaced() *repository.Replaced {
 }
 
 // Take appends deliveries to dst, at most as many as the limit. It does not wait for new packets, but it may block to read from the
-// disk, or for up to maxBacklogWait before a backlog. The caller owns the packets' bytes, and may recycle them: see NewRecycler.
+// disk, or for up to maxBacklogWait before a backlog. The caller may recycle the packets' memory: see NewRecycler.
 func (h *Connection) Take(limit int, dst []Delivery) []Delivery {
 	return h.takeUpTo(limit, h.s.g.service.cfg.TakeBytes, dst)
 }
@@ -55,7 +55,7 @@ func (h *Connection) takeUpTo(limit, maxBytes int, dst []Delivery) []Delivery {
 	d := h.s.g.service
 	r, _ := d.readerPool.Get().(*payloadReader)
 	if r == nil {
-		r = new(payloadReader)
+		r = &payloadReader{shared: map[*byte]struct{}{}}
 	}
 	defer d.readerPool.Put(r)
 	defer r.reset()

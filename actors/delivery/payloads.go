@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,7 +15,12 @@ import (
 // in an entry. The caller of Take reads one span after the other. When a read turns out to wait for
 // the disk, more goroutines join in, because a disk serves several reads at once. Take waits for
 // them, so memory stays within Config.TakeBytes for each connection.
+//
+// A stream's packets are not read at all if their entries are cached: they are slices of those entries.
 const (
+	// A slice keeps its whole entry in memory until the worker has read it. So the entries that one Take shares may have at
+	// most maxSharedPerByte times the size of its packets, and at most maxSharedTakes times Config.TakeBytes.
+	maxSharedPerByte, maxSharedTakes = 16, 2
 	// maxSpanGap is the largest number of foreign bytes between two payloads of a span.
 	maxSpanGap = 256
 	// maxSpanBytes bounds a span of several packets, and a buffer of several spans.
@@ -37,15 +43,20 @@ type span struct {
 
 // payloadReader holds the packets of one Take while their payloads are read. It is pooled.
 type payloadReader struct {
-	list  []handout
-	refs  []repository.Ref // of list
-	spans []span
-	next  atomic.Int64 // the first span that no goroutine has begun
+	list   []handout
+	refs   []repository.Ref // of list
+	spans  []span
+	next   atomic.Int64       // the first span that no goroutine has begun
+	shared map[*byte]struct{} // the first byte of each entry of which a payload is a slice
 }
 
-// read loads the stored payload of each packet to deliver, or records the read error with that packet. pool may be nil.
+// read loads the stored payload of each packet to deliver, or records the read error with that packet. Without a pool, each
+// payload is a copy.
 func (r *payloadReader) read(d *Service, pool BufferPool) {
 	r.findSpans()
+	if pool != nil {
+		r.spans = slices.Delete(r.spans, 0, r.shareCached(d.cfg.TakeBytes))
+	}
 	r.allocate(pool)
 	r.next.Store(0)
 	for i := range r.spans {
@@ -78,6 +89,30 @@ func (r *payloadReader) findSpans() {
 func follows(a, b repository.Ref) bool {
 	gap := int64(b.Offset) - int64(a.Offset) - int64(a.Length)
 	return a.Index == b.Index && a.Base == b.Base && gap >= 0 && gap <= maxSpanGap
+}
+
+// shareCached takes the payloads of the first spans from their cached entries, and returns the number of these spans.
+func (r *payloadReader) shareCached(takeBytes int) int {
+	room := 0
+	for _, s := range r.spans {
+		room = min(room+maxSharedPerByte*s.size, maxSharedTakes*takeBytes)
+	}
+	for n, s := range r.spans {
+		entry, ok := r.list[s.from].l.leader.partition.CachedSpan(r.refs[s.from:s.to])
+		if !ok {
+			return n
+		}
+		if _, known := r.shared[&entry[0]]; !known {
+			if room -= len(entry); room < 0 {
+				return n
+			}
+			r.shared[&entry[0]] = struct{}{}
+		}
+		for i := s.from; i < s.to; i++ {
+			r.list[i].payload = entry[r.refs[i].Offset:][:r.refs[i].Length]
+		}
+	}
+	return len(r.spans)
 }
 
 // allocate gives each span its memory. Consecutive spans share a buffer.
@@ -168,6 +203,7 @@ func (r *payloadReader) unpack(pool BufferPool) {
 func (r *payloadReader) reset() {
 	clear(r.list)
 	clear(r.spans)
+	clear(r.shared)
 	r.list, r.refs, r.spans = r.list[:0], r.refs[:0], r.spans[:0]
 }
 

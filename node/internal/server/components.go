@@ -110,6 +110,7 @@ func (n *node) startActors(b *member.Membership, in *instance) (err error) {
 	c.Partitions, c.Splits, c.HashSeed = int(b.Partitions), int(n.meta.View().Cluster.Splits), b.HashSeed
 	c.OnSeal = func(repository.PartitionID) { n.splitter.Notify() }
 	c.NotProposed, c.Damaged, c.HasNoFollowers, c.NowMs = notProposed, n.stores.quarantineIfReplaceable, n.engine.HasNoOtherReplica, n.clock.NowMs
+	c.CachedEntry = n.engine.CachedEntry
 	c.Groups, c.HasGroup, c.ReportsForLeaderless = n.collectedGroups, n.hasGroup, n.member.ReportsForLeaderless
 	c.Namespaces, c.Tracer = n.namespaceName, in.traces.Tracer(n.namespaceName, func(id repository.PartitionID) int { return n.relay.Layout().Number(id) })
 	c.PackShare, c.NeverPack = n.packShare(), n.cfg.Compression == "never"
