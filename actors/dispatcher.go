@@ -63,6 +63,9 @@ func (d *actorDispatcher) startLocked() {
 	d.done.Go(d.runTasks)
 }
 
+// maxIdleTasks is the capacity that an empty queue keeps. One frame can wake hundreds of actors.
+const maxIdleTasks = 512
+
 // taskPrefetchDistance is how many tasks ahead an actor's memory is prefetched.
 const taskPrefetchDistance = 2
 
@@ -80,7 +83,7 @@ func (d *actorDispatcher) runTasks() {
 			d.idle--
 		}
 		t := d.queue.Pop()
-		d.queue.Shrink(maxIdleCapacity)
+		d.queue.Shrink(maxIdleTasks)
 		d.taken++
 		later, next := d.queue.Peek(taskPrefetchDistance), d.queue.Peek(0)
 		d.mu.Unlock()

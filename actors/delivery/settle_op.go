@@ -72,14 +72,10 @@ func (op *settleOp) finish(cb *commandBatch) {
 
 // refusal returns why the settlement did not take effect, or nil.
 func (op *settleOp) refusal() *refuse.Refusal {
-	var r *refuse.Refusal
-	switch {
-	case errors.As(op.err, &r):
-		if r.Code == refuse.CodeUnknown {
-			return refusedSettleUnknown
+	if op.err != nil {
+		if r, ok := errors.AsType[*refuse.Refusal](op.err); ok && r.Code != refuse.CodeUnknown {
+			return r
 		}
-		return r
-	case op.err != nil:
 		return refusedSettleUnknown
 	}
 	switch op.out.Code {

@@ -36,8 +36,8 @@ func (m *Member) ClockOffsets() map[identity.NodeID]time.Duration {
 // otherVoterClocks returns the clocks to compare node n's clock with: those of meta's other voters,
 // as far as wall knows them.
 func otherVoterClocks(n identity.NodeID, v *meta.View, wall func(identity.NodeID) (int64, bool)) (c logclock.Voters) {
-	for _, r := range v.DesiredReplicas(meta.MetaGroup) {
-		if r.Role != meta.Voter {
+	for _, r := range v.RaftGroupReplicas(meta.MetaGroup) { // not DesiredReplicas, which allocates: each grant reads the clock
+		if r.State != meta.ReplicaWanted || r.Role != meta.Voter {
 			continue
 		}
 		c.Count++
