@@ -88,12 +88,24 @@ func newSettlement(d *Delivery, err error) settlement {
 	}
 }
 
-// appendTo encodes s as an element of WorkRequest.settlements.
-func (s *settlement) appendTo(b []byte, repo string) []byte {
+// continues reports whether s is unsent, and can be in one range with the preceding settlement.
+func (s *settlement) continues(before *settlement) bool {
+	return !s.sent && s.sequence == before.sequence+1 && s.token == before.token && s.isPlainDone() && before.isPlainDone()
+}
+
+func (s *settlement) isPlainDone() bool {
+	return s.outcome == outcomeDone && len(s.result)+len(s.next) == 0 && s.cost == nil
+}
+
+// appendTo encodes s as an element of WorkRequest.settlements. A count above 1 makes it a range.
+func (s *settlement) appendTo(b []byte, repo string, count int) []byte {
 	f := wire.SettlementFields{
 		RepoID: repo, Sequence: s.sequence, LeaseToken: s.token, Outcome: uint8(s.outcome), Error: s.message,
 		Result: s.result, RetryAfterMs: uint32(s.retryAfter.Milliseconds()), Uncharged: s.uncharged, HoldGroup: s.holdGroup, Next: s.next,
 		HasStarted: s.started || s.unstarted, Started: s.started, HoldTenant: s.holdTenant,
+	}
+	if count > 1 {
+		f.Count = uint32(count)
 	}
 	if s.cost != nil {
 		f.HasCost, f.Cost = true, *s.cost

@@ -104,6 +104,7 @@ type worker struct {
 	drainSince      time.Duration // when the drain began
 	drainIdleSince  time.Duration // since when the drain has waited only for answers; 0 if not yet
 	ready           bool
+	acceptsRanges   bool // the current stream accepts ranges of settlements
 	everServed      bool // a node has answered on some stream
 	slowStart       slowStart
 	lastActive      time.Duration // when the worker last had work

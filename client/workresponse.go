@@ -19,8 +19,10 @@ import (
 // response, and may be reused for the next one.
 type workResponse struct {
 	wire.WorkResponseView
-	parsed  []parsedDelivery
-	notices []settledNotice // a buffer that handleResponse reuses
+	parsed []parsedDelivery
+	// The answers to settlements that handleResponse reports after it has released the worker's lock.
+	notices []settledNotice
+	events  []*WorkEvent
 }
 
 // parsedDelivery is a delivery whose RepoID is not set yet. It gets its lane's string, which saves
@@ -112,39 +114,17 @@ type settledNotice struct {
 // handleResponse records a response in the ledger: first settlement and renewal results, then
 // deliveries.
 func (w *worker) handleResponse(resp *workResponse) {
-	notices := resp.notices[:0]
-	var events []*WorkEvent
-	observed := w.c.cfg.observer.OnSettled != nil
+	resp.notices, resp.events = resp.notices[:0], nil
 	w.mu.Lock()
 	wallClock := time.Now()
 	now := w.observe(wallClock)
 	scanInterval := w.ledger.scanInterval
-	w.ready, w.everServed = w.ready || resp.Ready, true
+	w.ready, w.acceptsRanges, w.everServed = w.ready || resp.Ready, w.acceptsRanges || resp.Ranges, true
 	if resp.Ready || len(resp.parsed) > 0 {
 		w.lastActive = now
 	}
 	for i := range resp.Settlements {
-		a := &resp.Settlements[i]
-		l := w.ledger.lanes[string(a.Repo)]
-		if l == nil {
-			continue
-		}
-		repo := l.repo // read first: onSettlementResult may recycle the lane
-		refusal := errorFromView(a.Error)
-		released := l.isReleasing(a.Sequence) // no handler has seen the packet
-		token, event, ended := w.ledger.onSettlementResult(now, l, a.Sequence, refusal)
-		if event != nil {
-			events = append(events, event.withAnswer(a.Dead, errorOf(refusal)))
-		}
-		switch {
-		case ended && observed && !released:
-			notices = append(notices, settledNotice{repo, a.Sequence, token, errorOf(refusal)})
-		case !ended && token != 0:
-			w.unsentSettlements++
-		}
-		if ended && refusal != nil {
-			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", a.Sequence, "error", refusal)
-		}
+		w.handleSettled(resp, &resp.Settlements[i], now)
 	}
 	for i := range resp.Renewals {
 		a := &resp.Renewals[i]
@@ -200,11 +180,36 @@ func (w *worker) handleResponse(resp *workResponse) {
 	}
 	w.ledger.renewalNeeded = false
 	w.mu.Unlock()
-	for _, e := range events {
+	for _, e := range resp.events {
 		w.report(e)
 	}
-	for _, a := range notices {
+	for _, a := range resp.notices {
 		w.c.cfg.observer.OnSettled(a.repo, a.sequence, a.token, a.err, wallClock)
 	}
-	resp.notices = notices
+}
+
+// handleSettled records the result of a settlement, or of a range. The caller holds w.mu.
+func (w *worker) handleSettled(resp *workResponse, a *wire.SettlementResultView, now time.Duration) {
+	l := w.ledger.lanes[string(a.Repo)]
+	if l == nil {
+		return
+	}
+	repo, refusal := l.repo, errorFromView(a.Error) // read first: the answer to its last settlement may recycle the lane
+	for i := range min(uint64(max(a.Count, 1)), uint64(len(l.settlements))) {
+		sequence := a.Sequence + i
+		released := l.isReleasing(sequence) // no handler has seen the packet
+		token, event, ended := w.ledger.onSettlementResult(now, l, sequence, refusal)
+		if event != nil {
+			resp.events = append(resp.events, event.withAnswer(a.Dead, errorOf(refusal)))
+		}
+		switch {
+		case ended && w.c.cfg.observer.OnSettled != nil && !released:
+			resp.notices = append(resp.notices, settledNotice{repo, sequence, token, errorOf(refusal)})
+		case !ended && token != 0:
+			w.unsentSettlements++
+		}
+		if ended && refusal != nil {
+			w.c.cfg.logger.Warn("settlement refused", "group", w.cfg.group, "repo", repo, "sequence", sequence, "error", refusal)
+		}
+	}
 }

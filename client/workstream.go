@@ -14,8 +14,8 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-// maxRequestBytes is the size at which a WorkRequest is full. Its last settlement may exceed it.
-const maxRequestBytes = 1 << 20
+// A WorkRequest is full when it has maxRequestBytes, or settles maxRequestPackets. Its last settlement may exceed the bytes.
+const maxRequestBytes, maxRequestPackets = 1 << 20, 1 << 14
 
 // runStream opens a Work stream and serves it until it breaks or closeReason returns an error. It
 // reports whether the node sent "ready" on it.
@@ -49,6 +49,7 @@ func (w *worker) runStream() (ready bool, err error) {
 		Version: w.cfg.version, Weight: w.cfg.weight, Metadata: w.cfg.metadata, HeartbeatMs: clampU32(int(heartbeatInterval.Milliseconds())),
 		Variant: w.cfg.variant, LargeMessages: true, ExistingGroup: w.cfg.existingGroup,
 		LargeLeases: w.cfg.largeLeases, ExtraPackets: w.cfg.extraPackets, GrowingLeases: w.cfg.largeLeases, ReportsStarted: true, Concurrency: clampU32(w.cfg.packetsAtOnce()),
+		Ranges: true,
 	}}) // if Send fails, the receiver gets the reason
 	var recvErr error
 	broken := make(chan struct{})
@@ -83,7 +84,7 @@ func (w *worker) onStreamOpened() (credit uint32, drain bool, breakerOpenMs uint
 	defer w.mu.Unlock()
 	w.ledger.onReconnect(w.now())
 	w.unsentSettlements = w.ledger.unanswered
-	w.ready, w.unansweredFrames, w.nextScan = false, 0, 0
+	w.ready, w.acceptsRanges, w.unansweredFrames, w.nextScan = false, false, 0, 0
 	w.readAhead.canReturn, w.readAhead.unconfirmedReturns = false, 0 // the node redelivers returns that it did not receive
 	w.unblockHandlers()
 	return w.credit(), w.pausedFor() > 0, w.breakerOpenMs()
@@ -235,10 +236,10 @@ func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Du
 	b = slices.Grow(b, min(w.unsentSettlements*usualSettlementBytes, maxRequestBytes))
 	dirty := w.ledger.dirty
 	w.ledger.dirty = w.spareDirty[:0]
-	resendIn := maxScanInterval
+	resendIn, room := maxScanInterval, maxRequestPackets
 	for i, l := range dirty {
 		dirty[i] = nil
-		if len(b) >= maxRequestBytes || now < l.resendAt {
+		if len(b) >= maxRequestBytes || room == 0 || now < l.resendAt {
 			resendIn = min(resendIn, max(l.resendAt-now, 0))
 			w.ledger.dirty = append(w.ledger.dirty, l)
 			continue
@@ -249,13 +250,19 @@ func (w *worker) appendSettlements(b []byte, now time.Duration) ([]byte, time.Du
 			if st.sent {
 				continue
 			}
-			if len(b) >= maxRequestBytes {
+			if len(b) >= maxRequestBytes || room == 0 {
 				w.ledger.markDirty(l)
 				break
 			}
-			b = st.appendTo(b, l.repo)
-			st.sent, st.sentAt = true, now
-			w.unsentSettlements--
+			count := 1
+			for w.acceptsRanges && count < room && k+count < len(l.settlements) && l.settlements[k+count].continues(&l.settlements[k+count-1]) {
+				count++
+			}
+			b = st.appendTo(b, l.repo, count)
+			for j := k; j < k+count; j++ {
+				l.settlements[j].sent, l.settlements[j].sentAt = true, now
+			}
+			w.unsentSettlements, room = w.unsentSettlements-count, room-count
 		}
 		w.ledger.dropIfUnused(l)
 	}

@@ -102,25 +102,29 @@ func (x *Handouts) addLease(list []Delivery) {
 func (x *Handouts) Settled(list []Settlement, replies []SettleReply) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for i := range replies {
-		s, why := &list[replies[i].Index], replies[i].Refusal
-		l := x.leases[s.Repo]
-		at, found := slices.BinarySearch(l.open, s.Seq)
-		switch {
-		case !found || l.token != s.Token || why != nil && why.Code != refuse.CodeStaleLease:
-			continue
-		case why == nil && s.Outcome != OutcomeDone: // the later packets leave the lease too
-			l.open = l.open[:at]
-		case at == 0:
-			l.open = l.open[1:]
-		default:
-			l.open = slices.Delete(l.open, at, at+1)
+	for run := range ByRepo(replies) {
+		repo := list[run[0].Index].Repo
+		l := x.leases[repo]
+		for i := range run {
+			l.settle(&list[run[i].Index], run[i].Refusal)
 		}
 		if len(l.open) == 0 {
-			delete(x.leases, s.Repo)
+			delete(x.leases, repo)
 		} else {
-			x.leases[s.Repo] = l
+			x.leases[repo] = l
 		}
+	}
+}
+
+func (l *handedOutLease) settle(s *Settlement, why *refuse.Refusal) {
+	switch at, found := slices.BinarySearch(l.open, s.Seq); {
+	case !found || l.token != s.Token || why != nil && why.Code != refuse.CodeStaleLease:
+	case why == nil && s.Outcome != OutcomeDone: // the later packets leave the lease too
+		l.open = l.open[:at]
+	case at == 0:
+		l.open = l.open[1:]
+	default:
+		l.open = slices.Delete(l.open, at, at+1)
 	}
 }
 

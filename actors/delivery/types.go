@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"encoding/binary"
+	"iter"
 	"unicode/utf8"
 
 	"github.com/waystation/waystation/actors/internal/resultcodec"
@@ -43,7 +44,8 @@ type Delivery struct {
 	// replaced packet, encoded as in wire.DeliveryView.
 	Superseded         uint64
 	SupersededMetadata []byte
-	// Packet is the packet's protobuf encoding as it was sent. If SessionConfig.Packed is true, it is the stored form instead. The receiver owns the bytes.
+	// Packet is the packet's protobuf encoding as it was sent. If SessionConfig.Packed is true, it is the stored form instead.
+	// The bytes of a pull belong to the receiver. Those of a stream are read-only.
 	Packet []byte
 
 	buffer *packetBuffer // holds Packet; nil if that is not pooled
@@ -145,6 +147,21 @@ type SettleReply struct {
 	Refusal *refuse.Refusal
 	// Dead is set if the settlement made the packet a dead letter.
 	Dead bool
+}
+
+// ByRepo divides replies into runs that have the same repository, so that the caller looks up each lease once.
+func ByRepo(replies []SettleReply) iter.Seq[[]SettleReply] {
+	return func(yield func([]SettleReply) bool) {
+		for from, to := 0, 1; from < len(replies); to++ {
+			if to < len(replies) && replies[to].Repo == replies[from].Repo {
+				continue
+			}
+			if !yield(replies[from:to]) {
+				return
+			}
+			from = to
+		}
+	}
 }
 
 // LeaseRef names a lease.

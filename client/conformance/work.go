@@ -43,8 +43,8 @@ func (c *cluster) openStream(at *node, first *pb.WorkRequest, compresses bool) *
 	s := &workStream{cluster: c, number: len(c.streams) + 1, at: at, lease: time.Minute, out: make(chan message, maxResponses)}
 	c.streams = append(c.streams, s)
 	s.send(&pb.WorkResponse{Ready: true})
-	c.events.add("open stream=%d workers=%d moved=%t node=%d reports_started=%t growing_leases=%t compression=%t", s.number, len(c.workers), moved, at.number,
-		first.GetOpen().GetReportsStarted(), first.GetOpen().GetLargeLeases() && first.GetOpen().GetGrowingLeases(), compresses)
+	c.events.add("open stream=%d workers=%d moved=%t node=%d reports_started=%t growing_leases=%t ranges=%t compression=%t", s.number, len(c.workers), moved, at.number,
+		first.GetOpen().GetReportsStarted(), first.GetOpen().GetLargeLeases() && first.GetOpen().GetGrowingLeases(), first.GetOpen().GetRanges(), compresses)
 	c.mu.Unlock()
 	s.receive(first)
 	return s
@@ -72,14 +72,7 @@ func (s *workStream) receive(request *pb.WorkRequest) bool {
 		s.end(io.EOF)
 	}
 	for _, st := range request.GetSettlements() {
-		name := "unknown"
-		if names, i := c.sequences[st.GetRepoId()], st.GetSequence()-1; i < uint64(len(names)) {
-			name = names[i]
-		}
-		r := c.observe("settle %s %s token=%d stream=%d result=%s error=%s retry_after_ms=%d uncharged=%t hold_group=%t hold_tenant=%t started=%t unstarted=%t", name, st.GetOutcome(),
-			st.GetLeaseToken(), s.number, st.GetResult(), st.GetError(), st.GetRetryAfterMs(), st.GetUncharged(), st.GetHoldGroup(), st.GetHoldTenant(), st.GetStarted(),
-			st.Started != nil && !st.GetStarted())
-		s.answer(r, &pb.WorkResponse{Settlements: []*pb.SettlementResult{{RepoId: st.GetRepoId(), Sequence: st.GetSequence(), Error: r.refusal}}})
+		s.settle(st)
 	}
 	for _, lease := range request.GetRenewals() {
 		r := c.observe("renew %s token=%d stream=%d node=%d", lease.GetRepoId(), lease.GetLeaseToken(), s.number, s.at.number)
@@ -96,6 +89,26 @@ func (s *workStream) receive(request *pb.WorkRequest) bool {
 		c.events.add("drain stream=%d", s.number)
 	}
 	return true
+}
+
+// settle reports an event for each packet of a settlement. A range gets one answer, by the rule for its first packet.
+func (s *workStream) settle(st *pb.Settlement) {
+	c, count := s.cluster, max(st.GetCount(), 1)
+	var first rule
+	for i := range uint64(count) {
+		name := "unknown"
+		if names, at := c.sequences[st.GetRepoId()], st.GetSequence()+i-1; at < uint64(len(names)) {
+			name = names[at]
+		}
+		r := c.observe("settle %s %s token=%d stream=%d count=%d result=%s error=%s retry_after_ms=%d uncharged=%t hold_group=%t hold_tenant=%t started=%t unstarted=%t",
+			name, st.GetOutcome(), st.GetLeaseToken(), s.number, count, st.GetResult(), st.GetError(), st.GetRetryAfterMs(), st.GetUncharged(), st.GetHoldGroup(),
+			st.GetHoldTenant(), st.GetStarted(), st.Started != nil && !st.GetStarted())
+		if i == 0 {
+			first = r
+		}
+	}
+	result := &pb.SettlementResult{RepoId: st.GetRepoId(), Sequence: st.GetSequence(), Count: st.GetCount(), Error: first.refusal}
+	s.answer(first, &pb.WorkResponse{Settlements: []*pb.SettlementResult{result}})
 }
 
 func (s *workStream) answer(r rule, response *pb.WorkResponse) {
@@ -131,7 +144,7 @@ func (s *workStream) step(verb, rest string) error {
 
 // deliver sends the named packets under one lease. A packet that is not stored yet gets its repository's next sequence.
 func (s *workStream) deliver(args words) {
-	repo, response := args[0], new(pb.WorkResponse)
+	repo, response := args[0], &pb.WorkResponse{Ranges: args.value("ranges") == "true"}
 	s.lease = time.Duration(args.number("lease_ms", 600_000)) * time.Millisecond
 	expires := time.Now().Add(s.lease - time.Duration(args.number("age_ms", 0))*time.Millisecond)
 	for _, name := range args[1:] {

@@ -58,6 +58,8 @@ def conclude(packet, how):
     """Ends a handler as the command `finish` asks."""
     if how == "done":
         return f"result-of-{packet.text}"
+    if how == "empty":
+        return None
     raise {
         "error": RuntimeError("scripted"),
         "retry": Retry(after=60),

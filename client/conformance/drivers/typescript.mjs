@@ -32,6 +32,7 @@ async function handle(packet) {
     report(`handle ${name} sequence=${packet.sequence} attempt=${packet.attempt} token=${packet.leaseToken}`);
   });
   if (how === "done") return `result-of-${name}`;
+  if (how === "empty") return undefined;
   if (how === "cancelled") report(`cancelled ${name}`);
   throw failures[how] ?? packet.signal.reason;
 }

@@ -32,7 +32,7 @@ func unmarshal(data []byte, m proto.Message) error {
 			repo = string(v.Repo)
 		}
 		s := &block[0]
-		s.RepoId, s.Sequence, s.LeaseToken, s.Outcome = repo, v.Sequence, v.LeaseToken, waystationv1.Outcome(v.Outcome)
+		s.RepoId, s.Sequence, s.LeaseToken, s.Outcome, s.Count = repo, v.Sequence, v.LeaseToken, waystationv1.Outcome(v.Outcome), v.Count
 		req.Settlements, block, data = append(req.Settlements, s), block[1:], rest
 	}
 }

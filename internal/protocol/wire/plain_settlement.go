@@ -8,6 +8,7 @@ type PlainSettlement struct {
 	Sequence, LeaseToken uint64
 	// Outcome is the value of the protobuf enum.
 	Outcome int32
+	Count   uint32
 }
 
 // CutPlainSettlement decodes the first field of a WorkRequest, and returns the bytes after it. ok is
@@ -28,6 +29,8 @@ func CutPlainSettlement(request []byte) (v PlainSettlement, rest []byte, ok bool
 			v.LeaseToken = s.value
 		case s.key == 4<<3|varint:
 			v.Outcome = int32(s.value)
+		case s.key == 14<<3|varint:
+			v.Count = uint32(s.value)
 		default:
 			return v, nil, false
 		}

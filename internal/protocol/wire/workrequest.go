@@ -33,13 +33,15 @@ type SettlementFields struct {
 	HasStarted, Started bool
 	// Next holds the packets to publish, each encoded by AppendPacket.
 	Next [][]byte
+	// Count is the length of a range, or 0.
+	Count uint32
 }
 
 // AppendSettlement appends an element of WorkRequest.settlements to b.
 func AppendSettlement(b []byte, f *SettlementFields) []byte {
 	size := sizeBytes(len(f.RepoID)) + sizeUint(f.Sequence) + sizeUint(f.LeaseToken) + sizeUint(uint64(f.Outcome)) +
 		sizeBytes(len(f.Error)) + sizeBytes(len(f.Result)) + sizeUint(uint64(f.RetryAfterMs)) + sizeBool(f.Uncharged) +
-		sizeBool(f.HoldGroup) + sizeBool(f.HoldTenant) + sizeBool(f.HasStarted)
+		sizeBool(f.HoldGroup) + sizeBool(f.HoldTenant) + sizeBool(f.HasStarted) + sizeUint(uint64(f.Count))
 	if f.HasCost {
 		size += 1 + protowire.SizeVarint(uint64(f.Cost))
 	}
@@ -65,7 +67,8 @@ func AppendSettlement(b []byte, f *SettlementFields) []byte {
 	if f.HasStarted {
 		b = append(b, 12<<3|byte(varint), byte(protowire.EncodeBool(f.Started)))
 	}
-	return appendBool(b, 13<<3|byte(varint), f.HoldTenant)
+	b = appendBool(b, 13<<3|byte(varint), f.HoldTenant)
+	return appendUint(b, 14<<3|byte(varint), uint64(f.Count))
 }
 
 // AppendRenewal appends an element of WorkRequest.renewals to b.

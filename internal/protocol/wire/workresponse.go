@@ -9,9 +9,9 @@ type WorkResponseView struct {
 	Deliveries  [][]byte
 	Settlements []SettlementResultView
 	Renewals    []RenewResultView
-	// Ready, Draining, Returnable and Returned are as in WorkResponse.
-	Ready, Draining, Returnable bool
-	Returned                    uint32
+	// Ready, Draining, Returnable, Ranges and Returned are as in WorkResponse.
+	Ready, Draining, Returnable, Ranges bool
+	Returned                            uint32
 }
 
 // SettlementResultView is a SettlementResult. Error is nil if the settlement was accepted.
@@ -20,6 +20,7 @@ type SettlementResultView struct {
 	Sequence uint64
 	Error    *ErrorView
 	Dead     bool
+	Count    uint32
 }
 
 // RenewResultView is a RenewResult. Error is nil if the lease was renewed.
@@ -54,6 +55,8 @@ func (r *WorkResponseView) Parse(message []byte) error {
 			r.Returnable = s.value != 0
 		case 7<<3 | varint:
 			r.Returned = uint32(s.value)
+		case 8<<3 | varint:
+			r.Ranges = s.value != 0
 		}
 	}
 	if !ok || s.malformed {
@@ -76,6 +79,8 @@ func (v *SettlementResultView) parse(message []byte) (ok bool) {
 			ok = v.Error.merge(s.bytes)
 		case 4<<3 | varint:
 			v.Dead = s.value != 0
+		case 5<<3 | varint:
+			v.Count = uint32(s.value)
 		}
 	}
 	return ok && !s.malformed

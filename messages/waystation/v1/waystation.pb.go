@@ -1759,8 +1759,11 @@ type WorkOpen struct {
 	// process. If the worker releases or returns any other packet, or leaves it after a drain, that packet does not count
 	// against the group's rate limit and budget. Older nodes ignore this field.
 	ReportsStarted bool `protobuf:"varint,46,opt,name=reports_started,json=reportsStarted,proto3" json:"reports_started,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Ranges declares that the worker reads SettlementResult.count, and asks whether it may set Settlement.count. Older nodes
+	// ignore this field.
+	Ranges        bool `protobuf:"varint,47,opt,name=ranges,proto3" json:"ranges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WorkOpen) Reset() {
@@ -1926,6 +1929,13 @@ func (x *WorkOpen) GetReportsStarted() bool {
 	return false
 }
 
+func (x *WorkOpen) GetRanges() bool {
+	if x != nil {
+		return x.Ranges
+	}
+	return false
+}
+
 type WorkResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Deliveries  []*Delivery            `protobuf:"bytes,1,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
@@ -1943,7 +1953,10 @@ type WorkResponse struct {
 	Returnable bool `protobuf:"varint,6,opt,name=returnable,proto3" json:"returnable,omitempty"`
 	// Returned counts the leases from WorkRequest.returns that the node has taken back since its last
 	// response.
-	Returned      uint32 `protobuf:"varint,7,opt,name=returned,proto3" json:"returned,omitempty"`
+	Returned uint32 `protobuf:"varint,7,opt,name=returned,proto3" json:"returned,omitempty"`
+	// Ranges means that this stream accepts Settlement.count. It is sent with each response that has deliveries, if
+	// WorkOpen.ranges is set.
+	Ranges        bool `protobuf:"varint,8,opt,name=ranges,proto3" json:"ranges,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2025,6 +2038,13 @@ func (x *WorkResponse) GetReturned() uint32 {
 		return x.Returned
 	}
 	return 0
+}
+
+func (x *WorkResponse) GetRanges() bool {
+	if x != nil {
+		return x.Ranges
+	}
+	return false
 }
 
 // Delivery is one packet handed to a worker under a lease on its repository.
@@ -2241,7 +2261,11 @@ type Settlement struct {
 	Started *bool `protobuf:"varint,12,opt,name=started,proto3,oneof" json:"started,omitempty"`
 	// HoldTenant applies only to RETRY. It stops the deliveries of the packet's tenant, as hold_group does for the group. Set
 	// uncharged too, unless the attempt should count. In a group without tenants, or below feature level 18, only the packet waits.
-	HoldTenant    bool `protobuf:"varint,13,opt,name=hold_tenant,json=holdTenant,proto3" json:"hold_tenant,omitempty"`
+	HoldTenant bool `protobuf:"varint,13,opt,name=hold_tenant,json=holdTenant,proto3" json:"hold_tenant,omitempty"`
+	// Count settles a range: this many packets of the lease, whose sequences follow each other without a gap. 0 counts as 1.
+	// A range must be DONE, without a result, a cost or next packets. Only a work stream accepts ranges, and only after
+	// WorkResponse.ranges. One request may settle at most 65,536 packets.
+	Count         uint32 `protobuf:"varint,14,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2367,13 +2391,23 @@ func (x *Settlement) GetHoldTenant() bool {
 	return false
 }
 
+func (x *Settlement) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 type SettlementResult struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	RepoId   string                 `protobuf:"bytes,1,opt,name=repo_id,json=repoId,proto3" json:"repo_id,omitempty"`
 	Sequence uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Error    *Error                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// Dead is true if this settlement made the packet a dead letter.
-	Dead          bool `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
+	Dead bool `protobuf:"varint,4,opt,name=dead,proto3" json:"dead,omitempty"`
+	// Count is set only with WorkOpen.ranges. The result then stands for this many packets, whose sequences follow each other
+	// without a gap. It need not match a range that the worker sent. A refusal or a dead letter always has its own result.
+	Count         uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2434,6 +2468,13 @@ func (x *SettlementResult) GetDead() bool {
 		return x.Dead
 	}
 	return false
+}
+
+func (x *SettlementResult) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
 }
 
 type LeaseRef struct {
@@ -19949,7 +19990,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x05drain\x18\x05 \x01(\bR\x05drain\x121\n" +
 	"\areturns\x18\x06 \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12&\n" +
 	"\x0fbreaker_open_ms\x18\a \x01(\rR\rbreakerOpenMs\x12\x14\n" +
-	"\x05pulse\x18\b \x01(\bR\x05pulse\"\xae\x05\n" +
+	"\x05pulse\x18\b \x01(\bR\x05pulse\"\xc6\x05\n" +
 	"\bWorkOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -19969,10 +20010,11 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\vconcurrency\x18% \x01(\rR\vconcurrency\x12\x19\n" +
 	"\bstall_ms\x18& \x01(\rR\astallMs\x12%\n" +
 	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x12'\n" +
-	"\x0freports_started\x18. \x01(\bR\x0ereportsStarted\x1a;\n" +
+	"\x0freports_started\x18. \x01(\bR\x0ereportsStarted\x12\x16\n" +
+	"\x06ranges\x18/ \x01(\bR\x06ranges\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x02\n" +
 	"\fWorkResponse\x127\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\x17.waystation.v1.DeliveryR\n" +
@@ -19984,7 +20026,8 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\n" +
 	"returnable\x18\x06 \x01(\bR\n" +
 	"returnable\x12\x1a\n" +
-	"\breturned\x18\a \x01(\rR\breturned\"\xc4\x06\n" +
+	"\breturned\x18\a \x01(\rR\breturned\x12\x16\n" +
+	"\x06ranges\x18\b \x01(\bR\x06ranges\"\xc4\x06\n" +
 	"\bDelivery\x129\n" +
 	"\x06packet\x18\x01 \x01(\v2\x19.waystation.v1.CodePacketB\x06\xe2\xf3\x18\x02 \x01R\x06packet\x12)\n" +
 	"\bsequence\x18\x02 \x01(\x04B\r\xe2\xf3\x18\t\x1a\arepo_idR\bsequence\x12\x18\n" +
@@ -20011,7 +20054,7 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x06tenant\x18\x10 \x01(\tB\x06\xe2\xf3\x18\x02\b\x03R\x06tenant\x1aE\n" +
 	"\x17SupersededMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x04\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
@@ -20030,16 +20073,18 @@ const file_waystation_v1_waystation_proto_rawDesc = "" +
 	"\x04next\x18\v \x03(\v2\x19.waystation.v1.CodePacketR\x04next\x12\x1d\n" +
 	"\astarted\x18\f \x01(\bH\x01R\astarted\x88\x01\x01\x12\x1f\n" +
 	"\vhold_tenant\x18\r \x01(\bR\n" +
-	"holdTenant:H\xd2\xf3\x18D\n" +
+	"holdTenant\x12\x14\n" +
+	"\x05count\x18\x0e \x01(\rR\x05count:H\xd2\xf3\x18D\n" +
 	"\vresult_text\x12+ResultText replaces result with plain text.\x1a\x06string(\x01B\a\n" +
 	"\x05_costB\n" +
 	"\n" +
-	"\b_started\"\x8f\x01\n" +
+	"\b_started\"\xad\x01\n" +
 	"\x10SettlementResult\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12*\n" +
 	"\x05error\x18\x03 \x01(\v2\x14.waystation.v1.ErrorR\x05error\x12\x1a\n" +
-	"\x04dead\x18\x04 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\x04dead\"\x9d\x01\n" +
+	"\x04dead\x18\x04 \x01(\bB\x06\xe2\xf3\x18\x02\b\x03R\x04dead\x12\x1c\n" +
+	"\x05count\x18\x05 \x01(\rB\x06\xe2\xf3\x18\x02\b\x03R\x05count\"\x9d\x01\n" +
 	"\bLeaseRef\x12\x17\n" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\x12\x1f\n" +
 	"\vlease_token\x18\x02 \x01(\x04R\n" +

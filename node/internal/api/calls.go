@@ -134,7 +134,11 @@ func (c *Calls) Settle(ctx context.Context, q *waystationv1.SettleRequest) (*way
 	if err := access.FromContext(ctx).CheckGroup(q.GetGroup()); err != nil {
 		return nil, err
 	}
-	outcomes, err := c.settleAdmitted(ctx, q.GetGroup(), settlementsOf(q.GetSettlements()))
+	list, err := settlementsOf(q.GetSettlements(), false)
+	if err != nil {
+		return nil, err
+	}
+	outcomes, err := c.settleAdmitted(ctx, q.GetGroup(), list)
 	if err != nil {
 		return nil, err
 	}

@@ -464,7 +464,7 @@ func TestMessageIsNotOverwrittenBeforeItsRelease(t *testing.T) {
 		p.Results([]actors.PublishResult{{Seq: seq + 1}})
 		chunks, _, _, _ := p.takeMessages()
 		testkit.NoError(t, p.send(chunks[0]))
-		testkit.NoError(t, w.sendMessage(&waystationv1.WorkResponse{}, 0, []delivery.Delivery{{Seq: seq + 1}}))
+		testkit.NoError(t, w.sendMessage(&waystationv1.WorkResponse{}, []delivery.Delivery{{Seq: seq + 1}}))
 	}
 	for i, raw := range s.kept {
 		testkit.Equal(t, "message", raw.Bytes, s.copies[i])

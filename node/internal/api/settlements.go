@@ -13,14 +13,6 @@ import (
 	waystationv1 "github.com/waystation/waystation/messages/waystation/v1"
 )
 
-func settlementsOf(list []*waystationv1.Settlement) []delivery.Settlement {
-	out := make([]delivery.Settlement, len(list))
-	for i, s := range list {
-		out[i] = SettlementOf(s)
-	}
-	return out
-}
-
 // SettlementOf converts a settlement from protobuf. It does not copy the result's bytes or the follow-up packets.
 func SettlementOf(s *waystationv1.Settlement) delivery.Settlement {
 	x := delivery.Settlement{

@@ -188,17 +188,21 @@ func (g *stallGuard) Settle(list []delivery.Settlement, done func([]delivery.Set
 	}
 	g.Session.Settle(list, func(replies []delivery.SettleReply) {
 		g.mu.Lock()
-		for i := range replies {
-			x := &replies[i]
-			l, q := g.leases[x.Repo], requests[x.Index]
-			if l.token != q.token {
-				continue
+		for run := range delivery.ByRepo(replies) {
+			l := g.leases[run[0].Repo]
+			for i := range run {
+				switch x, q := &run[i], requests[run[i].Index]; {
+				case l.token != q.token:
+				case x.Refusal == nil:
+					l.open = l.without(x.Seq, q.done && !x.Dead)
+				case isStale(x.Refusal):
+					l.open = nil
+				}
 			}
-			if x.Refusal == nil {
-				l.open = l.without(x.Seq, q.done && !x.Dead)
-			}
-			if g.leases[x.Repo] = l; len(l.open) == 0 || isStale(x.Refusal) {
-				delete(g.leases, x.Repo)
+			if len(l.open) == 0 {
+				delete(g.leases, run[0].Repo)
+			} else {
+				g.leases[run[0].Repo] = l
 			}
 		}
 		g.mu.Unlock()

@@ -66,6 +66,7 @@ type workStream struct {
 	group            string
 	worker           string
 	hidesStarts      bool                  // true if the worker does not report which packets it has started
+	ranges           bool                  // WorkOpen.ranges
 	drain            *delivery.WorkerDrain // a pointer, because the node's worker list keeps this value after the stream ends
 	lastMessageLarge bool                  // the last message exceeded a default client's limit; used only by sendLoop
 	order            settleOrder           // used only by handleRequest
@@ -121,7 +122,7 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 		return err
 	}
 	credit := cmp.Or(first.GetCredit(), o.GetCredit())
-	w.hidesStarts = !o.GetReportsStarted()
+	w.hidesStarts, w.ranges = !o.GetReportsStarted(), o.GetRanges()
 	cfg := delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Credit: credit,
 		Variant: o.GetVariant(), Weight: o.GetWeight(), Version: o.GetVersion(), MustExist: o.GetExistingGroup() || caller.Key() != nil,
@@ -249,7 +250,7 @@ func (w *workStream) sendPending() (bool, error) {
 	ended := w.readerDone
 	w.returned = 0
 	w.Unlock()
-	n := len(answers.GetSettlements()) + len(answers.GetRenewals())
+	n := packetsOf(answers.GetSettlements()) + len(answers.GetRenewals())
 	var taken []delivery.Delivery
 	if !ended { // a worker that sends no more requests could not settle
 		pooled := pooledSlice[delivery.Delivery](&w.calls.deliveryPool)
@@ -263,14 +264,14 @@ func (w *workStream) sendPending() (bool, error) {
 	if len(taken) == 0 && n == 0 && answers.Returned == 0 {
 		return false, nil
 	}
-	returnable := len(taken) > 0 && w.session.Returnable()
-	answers.Returnable = returnable
+	returnable, ranges := len(taken) > 0 && w.session.Returnable(), len(taken) > 0 && w.ranges
+	answers.Returnable, answers.Ranges = returnable, ranges
 	for list := taken; ; {
 		fit := delivery.CountFitting(list, maxMessageBytes)
 		if fit == 1 && list[0].Size() > maxMessageBytes && len(answers.GetSettlements())+len(answers.GetRenewals()) > 0 {
 			fit = 0 // the answers go first, in a message that every client receives
 		}
-		if err := w.sendMessage(answers, n, list[:fit]); err != nil {
+		if err := w.sendMessage(answers, list[:fit]); err != nil {
 			w.handouts.Doubt()
 			return false, err
 		}
@@ -278,15 +279,15 @@ func (w *workStream) sendPending() (bool, error) {
 		if list = list[fit:]; len(list) == 0 {
 			break
 		}
-		answers = &waystationv1.WorkResponse{Returnable: returnable}
+		answers = &waystationv1.WorkResponse{Returnable: returnable, Ranges: ranges}
 	}
 	w.Sent(n)
 	return true, nil
 }
 
-// sendMessage sends the n answers and the deliveries in one message.
-func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, n int, list []delivery.Delivery) error {
-	pooled := pooledSlice[byte](&w.calls.messagePool)
+// sendMessage sends the answers and the deliveries in one message.
+func (w *workStream) sendMessage(answers *waystationv1.WorkResponse, list []delivery.Delivery) error {
+	pooled, n := pooledSlice[byte](&w.calls.messagePool), len(answers.GetSettlements())+len(answers.GetRenewals())
 	message, err := proto.MarshalOptions{}.MarshalAppend(slices.Grow(*pooled, CopiedSize(list)+64*n), answers)
 	if err != nil {
 		return err
@@ -336,7 +337,16 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 		return nil
 	}
 	withdrawn := w.guard.noteRequest()
-	if !w.Reserve(len(req.GetSettlements()) + len(req.GetRenewals())) {
+	for _, s := range req.GetSettlements() {
+		if w.hidesStarts && s.GetOutcome() == waystationv1.Outcome_RELEASE && s.Started == nil {
+			s.Started = new(true)
+		}
+	}
+	settlements, err := settlementsOf(req.GetSettlements(), w.ranges)
+	if err != nil {
+		return err
+	}
+	if !w.Reserve(len(settlements) + len(req.GetRenewals())) {
 		return io.EOF
 	}
 	if req.GetDrain() { // handle the drain first, because the settlements would free credit for more packets
@@ -346,12 +356,7 @@ func (w *workStream) handleRequest(req *waystationv1.WorkRequest) error {
 		w.Unlock()
 		w.session.Drain()
 	}
-	for _, s := range req.GetSettlements() {
-		if w.hidesStarts && s.GetOutcome() == waystationv1.Outcome_RELEASE && s.Started == nil {
-			s.Started = new(true)
-		}
-	}
-	admitted, refused := w.calls.admitSettlements(w.stream.Context(), settlementsOf(req.GetSettlements()), w.order)
+	admitted, refused := w.calls.admitSettlements(w.stream.Context(), settlements, w.order)
 	if len(refused) > 0 {
 		w.onSettled(refused)
 	}
@@ -387,12 +392,8 @@ func isHeartbeat(req *waystationv1.WorkRequest) bool {
 }
 
 func (w *workStream) onSettled(outcomes []delivery.SettleReply) {
-	results := make([]waystationv1.SettlementResult, len(outcomes)) // one allocation for all
 	w.Lock()
-	for i := range outcomes {
-		fillSettlement(&results[i], &outcomes[i])
-		w.settlements = append(w.settlements, &results[i])
-	}
+	w.settlements = appendResults(w.settlements, outcomes, w.ranges)
 	w.AnsweredAndUnlock(len(outcomes))
 }
 

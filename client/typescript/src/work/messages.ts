@@ -36,6 +36,8 @@ export interface Settlement extends LeaseRef {
 export interface SettlementResult {
   repo: string;
   sequence: number;
+  /** How many packets the result stands for, from `sequence` on. */
+  count: number;
   error: WaystationError | undefined;
   dead: boolean;
 }
@@ -54,6 +56,7 @@ export interface WorkResponse {
   draining: boolean;
   returnable: boolean;
   returned: number;
+  ranges: boolean;
 }
 
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
@@ -73,13 +76,15 @@ export class WorkRequestWriter {
     w.string(6, config.version ?? "").uint(7, config.weight ?? 0).map(8, config.metadata ?? {});
     w.uint(30, heartbeatMs).string(31, config.variant ?? "").string(32, config.name ?? "").bool(33, true).bool(34, config.existingGroup);
     w.bool(35, config.largeLeases).bool(36, config.extraPackets).uint(37, Math.min(config.concurrency * config.callSize, 0xffffffff));
-    w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).end(start);
+    w.uint(38, config.timeLimitMs).bool(45, config.largeLeases).bool(46, true).bool(47, true).end(start);
   }
 
-  settle(s: Settlement): void {
+  /** A count above 1 also settles the packets that follow. */
+  settle(s: Settlement, count = 1): void {
     const w = this.writer;
     const start = w.begin(2);
     w.string(1, s.repo).uint(2, s.sequence).uint(3, s.token).uint(4, s.outcome).string(5, s.error);
+    if (count > 1) w.uint(14, count);
     if (s.result !== undefined) w.bytes(6, s.result);
     w.uint(7, s.retryAfterMs).bool(8, s.uncharged).bool(10, s.holdGroup).bool(13, s.holdTenant);
     if (s.started !== undefined) w.presentUint(12, Number(s.started));
@@ -119,7 +124,7 @@ export class WorkRequestWriter {
 
 /** Decodes a WorkResponse. The content of each delivery is a view of `payload`, not a copy. */
 export function readWorkResponse(payload: Uint8Array, context: DeliveryContext): WorkResponse {
-  const r: WorkResponse = { deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0 };
+  const r: WorkResponse = { deliveries: [], settlements: [], renewals: [], ready: false, draining: false, returnable: false, returned: 0, ranges: false };
   const reader = new Reader(payload);
   let repo = ""; // the previous delivery's repository, which the next delivery usually shares
   for (let field; (field = reader.next()); ) {
@@ -136,19 +141,21 @@ export function readWorkResponse(payload: Uint8Array, context: DeliveryContext):
     else if (field === 5) r.draining = reader.bool();
     else if (field === 6) r.returnable = reader.bool();
     else if (field === 7) r.returned = reader.uint();
+    else if (field === 8) r.ranges = reader.bool();
     else reader.skip();
   }
   return r;
 }
 
 function readSettlementResult(reader: Reader, repoGuess: string): SettlementResult {
-  const result: SettlementResult = { repo: "", sequence: 0, error: undefined, dead: false };
+  const result: SettlementResult = { repo: "", sequence: 0, count: 1, error: undefined, dead: false };
   const outerEnd = reader.enter();
   for (let field; (field = reader.next()); ) {
     if (field === 1) result.repo = reader.string(repoGuess);
     else if (field === 2) result.sequence = reader.uint();
     else if (field === 3) result.error = readError(reader.message());
     else if (field === 4) result.dead = reader.bool();
+    else if (field === 5) result.count = reader.uint() || 1;
     else reader.skip();
   }
   reader.leave(outerEnd);

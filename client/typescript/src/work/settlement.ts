@@ -68,6 +68,21 @@ export function releaseSettlement(packet: Delivery, started: boolean): Settlemen
   return { ...newSettlement(packet, Outcome.Release), started: started || undefined };
 }
 
+/** Returns how many of the unsent settlements from `at` on can be sent as one range. It is at least 1, and at most `limit`. */
+export function rangeLength(list: Settlement[], at: number, limit: number): number {
+  const first = list[at]!;
+  if (!isPlainDone(first)) return 1;
+  let count = 1;
+  for (let s; count < limit && (s = list[at + count]); count++) {
+    if (s.sent || s.sequence !== first.sequence + count || s.token !== first.token || !isPlainDone(s)) break;
+  }
+  return count;
+}
+
+function isPlainDone(s: Settlement): boolean {
+  return s.outcome === Outcome.Done && s.result === undefined && s.cost === undefined && s.next === undefined;
+}
+
 /** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 export function encodeResult(value: unknown): Uint8Array | undefined {
   if (value === undefined || value === null) return undefined;

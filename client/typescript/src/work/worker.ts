@@ -8,6 +8,7 @@ import { Outcome, readWorkResponse, type RenewResult, type SettlementResult, Wor
 import type { WorkConfig, WorkContext } from "./options.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
 import { NodeClock } from "./readahead.js";
+import { rangeLength } from "./settlement.js";
 import { WorkStream } from "./stream.js";
 
 /** The period of the worker's only timer. */
@@ -26,6 +27,8 @@ const SETTLE_WAIT_MS = 5000;
 const MAX_RECONNECT_MS = 400;
 /** A request is full at this size. The last settlement that is added may take the request beyond this size. */
 const MAX_REQUEST_BYTES = 1 << 20;
+/** A request is also full when it settles this many packets. */
+const MAX_REQUEST_PACKETS = 1 << 14;
 
 const OUTCOME_NAMES = { [Outcome.Done]: "done", [Outcome.Retry]: "retry", [Outcome.Dead]: "dead" } as const;
 
@@ -55,6 +58,7 @@ export class Worker implements DispatcherHost {
 
   // The state of the current stream, as the node knows it.
   private ready = false;
+  private acceptsRanges = false;
   private credit = 0;
   private drainSent = false;
   private lastSentAt = 0;
@@ -161,7 +165,7 @@ export class Worker implements DispatcherHost {
 
   private openStream(address: string): WorkStream {
     this.ledger.onReconnect();
-    this.dispatcher.canReturn = this.ready = false;
+    this.dispatcher.canReturn = this.ready = this.acceptsRanges = false;
     this.dispatcher.unconfirmedReturns = 0;
     this.credit = this.dispatcher.readAhead.credit(this.dispatcher.isolated);
     this.drainSent = false;
@@ -212,12 +216,15 @@ export class Worker implements DispatcherHost {
     this.ledger.compareClocks(wallClock - now);
     this.everServed = true;
     this.ready ||= response.ready;
+    this.acceptsRanges ||= response.ranges;
     this.context.connection.discover(); // find the other nodes, so that a worker with one address can fail over
     if (response.ready || response.deliveries.length > 0 || response.settlements.length > 0) this.emptyMs = -TICK_MS;
     dispatcher.canReturn ||= response.returnable;
     dispatcher.unconfirmedReturns = Math.max(dispatcher.unconfirmedReturns - response.returned, 0);
     // `forEach` is used for speed. With a `for` loop, the engine would inline the per-packet code here, and recompile it at each rare branch.
-    response.settlements.forEach((result) => this.onSettled(result, now));
+    response.settlements.forEach((result) => {
+      for (let i = 0; i < result.count; i++) this.onSettled(result, result.sequence + i, now);
+    });
     for (const result of response.renewals) this.onRenewed(result, now, wallClock);
     if (response.deliveries.length > 0) dispatcher.readAhead.distance.recordPackets(payload.length, response.deliveries.length);
     let ageMs = 0;
@@ -230,7 +237,7 @@ export class Worker implements DispatcherHost {
     this.wake();
   }
 
-  private onSettled({ repo, sequence, error, dead }: SettlementResult, now: number): void {
+  private onSettled({ repo, error, dead }: SettlementResult, sequence: number, now: number): void {
     const settlement = this.ledger.onSettled(repo, sequence, error, now);
     if (settlement?.outcome === Outcome.Release) return;
     if (error !== undefined && !error.retriable && error.field !== "revoked") {
@@ -316,12 +323,20 @@ export class Worker implements DispatcherHost {
   }
 
   private writeSettlements(now: number): void {
+    let room = MAX_REQUEST_PACKETS;
     for (const lane of this.ledger.unsent) {
       if (now < lane.resendAt) continue;
-      for (const settlement of lane.settlements) {
+      let writtenEnd = 0; // the index after the last range
+      for (let at = 0; at < lane.settlements.length; at++) {
+        const settlement = lane.settlements[at]!;
         if (settlement.sent) continue;
-        if (this.writer.length >= MAX_REQUEST_BYTES) return;
-        this.writer.settle(settlement);
+        if (at >= writtenEnd) {
+          if (this.writer.length >= MAX_REQUEST_BYTES || room === 0) return;
+          const count = this.acceptsRanges ? rangeLength(lane.settlements, at, room) : 1;
+          this.writer.settle(settlement, count);
+          writtenEnd = at + count;
+          room -= count;
+        }
         settlement.sent = true;
         settlement.sentAt = now;
       }

@@ -124,9 +124,9 @@ class Ledger:
 
     def _add(self, lane: Lane, token: int, sequences: list[int], verdict: Verdict) -> None:
         self.unanswered += len(sequences)
-        if verdict is PLAIN_DONE and self.unsent and lane.unanswered:
+        if verdict is PLAIN_DONE and lane.unanswered:
             last = lane.unanswered[-1]
-            if last is self.unsent[-1] and last.verdict is verdict and last.token == token:
+            if not last.sent and last.verdict is verdict and last.token == token:
                 last.sequences += sequences
                 return
         lane.unanswered.append(settlement := Settlement(lane, token, sequences, verdict))

@@ -120,7 +120,7 @@ class StreamOptions:
             "heartbeat_ms": round(HEARTBEAT * 1000),
         }
         values["lease_ms"] = round((values.pop("lease") or 0) * 1000)
-        values["reports_started"] = True
+        values["reports_started"] = values["ranges"] = True
         values["stall_ms"] = round(min(values.pop("stall"), _MAX_STALL) * 1000)
         request = _proto.WorkRequest()
         for name, value in values.items():

@@ -13,8 +13,8 @@ from .packet import Origin, Packet, Source
 _MAX_CHECKED_TOGETHER = 16 << 10  # larger contents are verified separately, as they would slow the combined check
 _Columns = _proto.columns(
     "WorkResponse",
-    *("ready", "draining", "returnable", "returned", "renewals"),
-    *(f"settlements.{name}" for name in ("repo_id", "sequence", "error", "dead")),
+    *("ready", "draining", "returnable", "returned", "ranges", "renewals"),
+    *(f"settlements.{name}" for name in ("repo_id", "sequence", "count", "error", "dead")),
     *(f"deliveries.{name}" for name in ("sequence", "lease_token", "lease_ms")),
     *(f"deliveries.{name}" for name in ("suspect", "redelivered", "starts_first")),
     *(f"deliveries.packet.{name}" for name in ("repo_id", "content", "content_crc32c", "content_encoding")),
@@ -41,6 +41,7 @@ class Response:
         self._source = Source(payload, origin)
         columns = _Columns.FromString(payload)
         self.ready, self.draining, self.returnable = any(columns.ready), any(columns.draining), any(columns.returnable)
+        self.ranges = any(columns.ranges)
         self.returned: int = sum(columns.returned)
         self.renewals = self._source.message.renewals if columns.renewals else ()
         self.answers = list(self._answers(columns.settlements))
@@ -49,9 +50,12 @@ class Response:
         self.packet_size = len(payload) / (len(columns.deliveries.sequence) or 1)
 
     def _answers(self, columns: Any) -> Iterator[tuple[str, list[int], Any]]:
-        repos, sequences = columns.repo_id[:], columns.sequence[:]
-        if columns.error or columns.dead or len(repos) != len(sequences):
-            yield from ((answer.repo_id, [answer.sequence], answer) for answer in self._source.message.settlements)
+        repos, sequences, counts = columns.repo_id[:], columns.sequence[:], columns.count[:]
+        if columns.error or columns.dead or len(repos) != len(sequences) or len(counts) not in (0, len(repos)):
+            for answer in self._source.message.settlements:
+                yield answer.repo_id, _sequences(answer.sequence, answer.count), answer
+        elif counts:
+            yield from zip(repos, map(_sequences, sequences, counts), itertools.repeat(None))
         else:
             yield from ((repos[run.start], sequences[run], None) for run in _runs(repos))
 
@@ -89,6 +93,10 @@ class Response:
         if len(seconds) == len(nanos) == len(columns.sequence):
             return lambda at: seconds[at] + nanos[at] / 1e9
         return lambda at: self._source.message.deliveries[at].lease_expires_at.ToNanoseconds() / 1e9
+
+
+def _sequences(first: int, count: int) -> list[int]:
+    return list(range(first, first + (count or 1)))
 
 
 def _small_content(message: Any) -> bytes | None:

@@ -66,6 +66,7 @@ class Session:
         self._renewals: dict[Lane, None] = {}
         self._credit_sent = 0
         self._drain_sent = False
+        self._ranges = False  # true once the stream is known to accept ranges of settlements
         self._released = False  # true once the stream is half-closed; the node then takes back all deliveries
         self._last_sent = 0.0
         self._offline: float | None = 0.0  # seconds without a stream, or None while connected
@@ -103,7 +104,7 @@ class Session:
         self.ledger.on_reconnect(now)
         self._returns.clear()  # if the node has missed the return of a lease, it delivers that lease again
         self._renewals.clear()
-        self.renewal_overdue = False
+        self.renewal_overdue = self._ranges = False
         self.unconfirmed_returns, self._drain_sent, self._released, self._last_sent = 0, False, False, now
         request = _proto.WorkRequest(open=self._open.open)
         request.open.credit = self._credit_sent = max(self.credit(), 1)
@@ -115,6 +116,7 @@ class Session:
         """Record a response. Return the answers to settlements that should be reported."""
         self.notice_suspension()
         self.served, self._offline = True, None
+        self._ranges |= response.ranges
         if response.ready:
             self.ready, self.last_active = True, now
         self.unconfirmed_returns = max(self.unconfirmed_returns - response.returned, 0)
@@ -309,12 +311,9 @@ class Session:
             settlement = unsent.popleft()
             settlement.sent, settlement.sent_at = True, now
             repo, (outcome, fields, size, _, _) = settlement.lane.repo, settlement.verdict
-            first, *others = settlement.sequences
-            entry = add(repo_id=repo, lease_token=settlement.token, outcome=outcome)
-            if others:  # copying the encoded entry is faster than building a message for each sequence
-                request.MergeFromString(_with_each_sequence(entry.SerializeToString(), others))
-            entry.sequence = first
-            if fields:
+            for first, count in _ranges_of(settlement.sequences, self._ranges):
+                entry = add(repo_id=repo, sequence=first, lease_token=settlement.token, outcome=outcome, count=count)
+            if fields:  # then there is only one packet
                 following = [_proto.CodePacket.FromString(data) for data in fields.get("next", ())]
                 entry.MergeFrom(type(entry)(**{**fields, "next": following}))
             room -= (_ENTRY_BYTES + size + len(repo)) * len(settlement.sequences)
@@ -354,10 +353,12 @@ def _error_of(answer: Any) -> WaystationError | None:
     return error_from_proto(answer.error) if answer.HasField("error") else None
 
 
-def _with_each_sequence(entry: bytes, sequences: list[int]) -> bytes:
-    """Return a WorkRequest in which the encoded Settlement is repeated once for each sequence."""
-    size = len(_proto.varint(max(sequences)))
-    if len(_proto.varint(min(sequences))) != size:
-        return b"".join(_with_each_sequence(entry, [sequence]) for sequence in sequences)
-    head = b"\x12" + _proto.varint(len(entry) + 1 + size) + entry + b"\x10"
-    return head + head.join(map(_proto.varint, sequences))
+def _ranges_of(sequences: list[int], merge: bool) -> list[tuple[int, int]]:
+    """Return the first sequence and the length of each run of consecutive numbers. A single packet has the length 0."""
+    ranges: list[tuple[int, int]] = []
+    start = 0
+    for end in range(1, len(sequences) + 1):
+        if not merge or end == len(sequences) or sequences[end] != sequences[end - 1] + 1:
+            ranges.append((sequences[start], end - start if end - start > 1 else 0))
+            start = end
+    return ranges

@@ -33,6 +33,8 @@ export interface Settlement extends LeaseRef {
 export interface SettlementResult {
     repo: string;
     sequence: number;
+    /** How many packets the result stands for, from `sequence` on. */
+    count: number;
     error: WaystationError | undefined;
     dead: boolean;
 }
@@ -49,6 +51,7 @@ export interface WorkResponse {
     draining: boolean;
     returnable: boolean;
     returned: number;
+    ranges: boolean;
 }
 /** An encoded WorkRequest that only tells the node that the worker's process still runs. */
 export declare const PULSE: Uint8Array<ArrayBuffer>;
@@ -56,7 +59,8 @@ export declare class WorkRequestWriter {
     private writer;
     get length(): number;
     open(config: WorkConfig, credit: number, heartbeatMs: number): void;
-    settle(s: Settlement): void;
+    /** A count above 1 also settles the packets that follow. */
+    settle(s: Settlement, count?: number): void;
     renew(lease: LeaseRef): void;
     giveBack(lease: LeaseRef): void;
     credit(packets: number): void;

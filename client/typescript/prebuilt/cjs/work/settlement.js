@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.doneSettlement = doneSettlement;
 exports.failedSettlement = failedSettlement;
 exports.releaseSettlement = releaseSettlement;
+exports.rangeLength = rangeLength;
 exports.encodeResult = encodeResult;
 exports.excerpt = excerpt;
 const messages_js_1 = require("./messages.js");
@@ -68,6 +69,21 @@ function failedSettlement(packet, error, holdTenantMs = 0) {
 /** Builds a settlement that releases this packet and the later packets of its lease, without counting an attempt. */
 function releaseSettlement(packet, started) {
     return { ...newSettlement(packet, messages_js_1.Outcome.Release), started: started || undefined };
+}
+/** Returns how many of the unsent settlements from `at` on can be sent as one range. It is at least 1, and at most `limit`. */
+function rangeLength(list, at, limit) {
+    const first = list[at];
+    if (!isPlainDone(first))
+        return 1;
+    let count = 1;
+    for (let s; count < limit && (s = list[at + count]); count++) {
+        if (s.sent || s.sequence !== first.sequence + count || s.token !== first.token || !isPlainDone(s))
+            break;
+    }
+    return count;
+}
+function isPlainDone(s) {
+    return s.outcome === messages_js_1.Outcome.Done && s.result === undefined && s.cost === undefined && s.next === undefined;
 }
 /** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 function encodeResult(value) {

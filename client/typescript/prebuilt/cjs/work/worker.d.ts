@@ -19,6 +19,7 @@ export declare class Worker implements DispatcherHost {
     private readonly writer;
     private stream;
     private ready;
+    private acceptsRanges;
     private credit;
     private drainSent;
     private lastSentAt;

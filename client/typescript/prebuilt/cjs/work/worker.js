@@ -9,6 +9,7 @@ const ledger_js_1 = require("./ledger.js");
 const messages_js_1 = require("./messages.js");
 const outcomes_js_1 = require("./outcomes.js");
 const readahead_js_1 = require("./readahead.js");
+const settlement_js_1 = require("./settlement.js");
 const stream_js_1 = require("./stream.js");
 /** The period of the worker's only timer. */
 const TICK_MS = 100;
@@ -26,6 +27,8 @@ const SETTLE_WAIT_MS = 5000;
 const MAX_RECONNECT_MS = 400;
 /** A request is full at this size. The last settlement that is added may take the request beyond this size. */
 const MAX_REQUEST_BYTES = 1 << 20;
+/** A request is also full when it settles this many packets. */
+const MAX_REQUEST_PACKETS = 1 << 14;
 const OUTCOME_NAMES = { [messages_js_1.Outcome.Done]: "done", [messages_js_1.Outcome.Retry]: "retry", [messages_js_1.Outcome.Dead]: "dead" };
 /** Runs a task after the event loop has processed pending IO. A promise callback cannot be used, because it runs before any IO. */
 const afterIO = globalThis.setImmediate ?? ((task) => setTimeout(task, 0));
@@ -51,6 +54,7 @@ class Worker {
     stream;
     // The state of the current stream, as the node knows it.
     ready = false;
+    acceptsRanges = false;
     credit = 0;
     drainSent = false;
     lastSentAt = 0;
@@ -162,7 +166,7 @@ class Worker {
     }
     openStream(address) {
         this.ledger.onReconnect();
-        this.dispatcher.canReturn = this.ready = false;
+        this.dispatcher.canReturn = this.ready = this.acceptsRanges = false;
         this.dispatcher.unconfirmedReturns = 0;
         this.credit = this.dispatcher.readAhead.credit(this.dispatcher.isolated);
         this.drainSent = false;
@@ -206,13 +210,17 @@ class Worker {
         this.ledger.compareClocks(wallClock - now);
         this.everServed = true;
         this.ready ||= response.ready;
+        this.acceptsRanges ||= response.ranges;
         this.context.connection.discover(); // find the other nodes, so that a worker with one address can fail over
         if (response.ready || response.deliveries.length > 0 || response.settlements.length > 0)
             this.emptyMs = -TICK_MS;
         dispatcher.canReturn ||= response.returnable;
         dispatcher.unconfirmedReturns = Math.max(dispatcher.unconfirmedReturns - response.returned, 0);
         // `forEach` is used for speed. With a `for` loop, the engine would inline the per-packet code here, and recompile it at each rare branch.
-        response.settlements.forEach((result) => this.onSettled(result, now));
+        response.settlements.forEach((result) => {
+            for (let i = 0; i < result.count; i++)
+                this.onSettled(result, result.sequence + i, now);
+        });
         for (const result of response.renewals)
             this.onRenewed(result, now, wallClock);
         if (response.deliveries.length > 0)
@@ -228,7 +236,7 @@ class Worker {
             this.stream?.break("is shutting down");
         this.wake();
     }
-    onSettled({ repo, sequence, error, dead }, now) {
+    onSettled({ repo, error, dead }, sequence, now) {
         const settlement = this.ledger.onSettled(repo, sequence, error, now);
         if (settlement?.outcome === messages_js_1.Outcome.Release)
             return;
@@ -327,15 +335,23 @@ class Worker {
         return true;
     }
     writeSettlements(now) {
+        let room = MAX_REQUEST_PACKETS;
         for (const lane of this.ledger.unsent) {
             if (now < lane.resendAt)
                 continue;
-            for (const settlement of lane.settlements) {
+            let writtenEnd = 0; // the index after the last range
+            for (let at = 0; at < lane.settlements.length; at++) {
+                const settlement = lane.settlements[at];
                 if (settlement.sent)
                     continue;
-                if (this.writer.length >= MAX_REQUEST_BYTES)
-                    return;
-                this.writer.settle(settlement);
+                if (at >= writtenEnd) {
+                    if (this.writer.length >= MAX_REQUEST_BYTES || room === 0)
+                        return;
+                    const count = this.acceptsRanges ? (0, settlement_js_1.rangeLength)(lane.settlements, at, room) : 1;
+                    this.writer.settle(settlement, count);
+                    writtenEnd = at + count;
+                    room -= count;
+                }
                 settlement.sent = true;
                 settlement.sentAt = now;
             }

@@ -62,6 +62,21 @@ export function failedSettlement(packet, error, holdTenantMs = 0) {
 export function releaseSettlement(packet, started) {
     return { ...newSettlement(packet, Outcome.Release), started: started || undefined };
 }
+/** Returns how many of the unsent settlements from `at` on can be sent as one range. It is at least 1, and at most `limit`. */
+export function rangeLength(list, at, limit) {
+    const first = list[at];
+    if (!isPlainDone(first))
+        return 1;
+    let count = 1;
+    for (let s; count < limit && (s = list[at + count]); count++) {
+        if (s.sent || s.sequence !== first.sequence + count || s.token !== first.token || !isPlainDone(s))
+            break;
+    }
+    return count;
+}
+function isPlainDone(s) {
+    return s.outcome === Outcome.Done && s.result === undefined && s.cost === undefined && s.next === undefined;
+}
 /** Encodes a handler's result. Bytes are copied, because the handler may reuse its buffer before the settlement is answered. */
 export function encodeResult(value) {
     if (value === undefined || value === null)

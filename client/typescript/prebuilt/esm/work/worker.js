@@ -6,6 +6,7 @@ import { Ledger } from "./ledger.js";
 import { Outcome, readWorkResponse, WorkRequestWriter } from "./messages.js";
 import { DrainTimedOut, LeaseLost } from "./outcomes.js";
 import { NodeClock } from "./readahead.js";
+import { rangeLength } from "./settlement.js";
 import { WorkStream } from "./stream.js";
 /** The period of the worker's only timer. */
 const TICK_MS = 100;
@@ -23,6 +24,8 @@ const SETTLE_WAIT_MS = 5000;
 const MAX_RECONNECT_MS = 400;
 /** A request is full at this size. The last settlement that is added may take the request beyond this size. */
 const MAX_REQUEST_BYTES = 1 << 20;
+/** A request is also full when it settles this many packets. */
+const MAX_REQUEST_PACKETS = 1 << 14;
 const OUTCOME_NAMES = { [Outcome.Done]: "done", [Outcome.Retry]: "retry", [Outcome.Dead]: "dead" };
 /** Runs a task after the event loop has processed pending IO. A promise callback cannot be used, because it runs before any IO. */
 const afterIO = globalThis.setImmediate ?? ((task) => setTimeout(task, 0));
@@ -48,6 +51,7 @@ export class Worker {
     stream;
     // The state of the current stream, as the node knows it.
     ready = false;
+    acceptsRanges = false;
     credit = 0;
     drainSent = false;
     lastSentAt = 0;
@@ -159,7 +163,7 @@ export class Worker {
     }
     openStream(address) {
         this.ledger.onReconnect();
-        this.dispatcher.canReturn = this.ready = false;
+        this.dispatcher.canReturn = this.ready = this.acceptsRanges = false;
         this.dispatcher.unconfirmedReturns = 0;
         this.credit = this.dispatcher.readAhead.credit(this.dispatcher.isolated);
         this.drainSent = false;
@@ -203,13 +207,17 @@ export class Worker {
         this.ledger.compareClocks(wallClock - now);
         this.everServed = true;
         this.ready ||= response.ready;
+        this.acceptsRanges ||= response.ranges;
         this.context.connection.discover(); // find the other nodes, so that a worker with one address can fail over
         if (response.ready || response.deliveries.length > 0 || response.settlements.length > 0)
             this.emptyMs = -TICK_MS;
         dispatcher.canReturn ||= response.returnable;
         dispatcher.unconfirmedReturns = Math.max(dispatcher.unconfirmedReturns - response.returned, 0);
         // `forEach` is used for speed. With a `for` loop, the engine would inline the per-packet code here, and recompile it at each rare branch.
-        response.settlements.forEach((result) => this.onSettled(result, now));
+        response.settlements.forEach((result) => {
+            for (let i = 0; i < result.count; i++)
+                this.onSettled(result, result.sequence + i, now);
+        });
         for (const result of response.renewals)
             this.onRenewed(result, now, wallClock);
         if (response.deliveries.length > 0)
@@ -225,7 +233,7 @@ export class Worker {
             this.stream?.break("is shutting down");
         this.wake();
     }
-    onSettled({ repo, sequence, error, dead }, now) {
+    onSettled({ repo, error, dead }, sequence, now) {
         const settlement = this.ledger.onSettled(repo, sequence, error, now);
         if (settlement?.outcome === Outcome.Release)
             return;
@@ -324,15 +332,23 @@ export class Worker {
         return true;
     }
     writeSettlements(now) {
+        let room = MAX_REQUEST_PACKETS;
         for (const lane of this.ledger.unsent) {
             if (now < lane.resendAt)
                 continue;
-            for (const settlement of lane.settlements) {
+            let writtenEnd = 0; // the index after the last range
+            for (let at = 0; at < lane.settlements.length; at++) {
+                const settlement = lane.settlements[at];
                 if (settlement.sent)
                     continue;
-                if (this.writer.length >= MAX_REQUEST_BYTES)
-                    return;
-                this.writer.settle(settlement);
+                if (at >= writtenEnd) {
+                    if (this.writer.length >= MAX_REQUEST_BYTES || room === 0)
+                        return;
+                    const count = this.acceptsRanges ? rangeLength(lane.settlements, at, room) : 1;
+                    this.writer.settle(settlement, count);
+                    writtenEnd = at + count;
+                    room -= count;
+                }
                 settlement.sent = true;
                 settlement.sentAt = now;
             }
