@@ -10,12 +10,12 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/waystation/waystation/internal/host"
 	"github.com/waystation/waystation/internal/protocol/envelope"
 	"github.com/waystation/waystation/storage"
 	"github.com/waystation/waystation/storage/raftlog"
@@ -101,16 +101,6 @@ func (r *referenceMachine) Durable(rd storage.Reader, upTo uint64) (bool, error)
 func (r *referenceMachine) LeaderStart(term uint64) { r.leads.Store(term) }
 func (r *referenceMachine) LeaderStop(uint64)       { r.leads.Store(0) }
 
-// cpuTime returns this process's CPU time. On a busy machine it is more reliable than packets per
-// second.
-func cpuTime(b *testing.B) time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
 // noise returns incompressible data for entries.
 func noise(n int) []byte {
 	b := make([]byte, n)
@@ -158,12 +148,12 @@ func benchPackets(b *testing.B, all benchNodes, groups, packets int) {
 	payload := noise(packets * 1024)
 	b.SetBytes(int64(len(payload)))
 	b.ReportAllocs()
-	cpu := cpuTime(b)
+	cpu := host.CPUTime()
 	b.ResetTimer()
 	all.propose(b, groups, payload, b.N)
 	b.StopTimer()
 	b.ReportMetric(float64(b.N*packets)/b.Elapsed().Seconds(), "packets/s")
-	b.ReportMetric(float64((cpuTime(b)-cpu).Nanoseconds())/1000/float64(b.N*packets), "cpu-µs/packet")
+	b.ReportMetric(float64((host.CPUTime()-cpu).Nanoseconds())/1000/float64(b.N*packets), "cpu-µs/packet")
 }
 
 // propose proposes that many entries to the first groups, concurrently.
