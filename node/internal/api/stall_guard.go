@@ -17,14 +17,14 @@ import (
 // silent if it has sent nothing between two checks.
 const stallChecksPerLease = 8
 
-// stallGuard wraps a worker's session, and reacts when the worker falls silent. It is used if the worker has set WorkOpen.stall_ms or
-// heartbeat_ms. With stall_ms, a handler is allowed to block the worker's whole process, so that the worker cannot renew its leases. While
+// stallGuard wraps a worker's session, and reacts when the worker falls silent.
+// With WorkOpen.stall_ms, a handler is allowed to block the worker's whole process, so that the worker cannot renew its leases. While
 // the worker may just be busy (see liveness), the guard renews each lease that is half expired. The guard has its own timer. It cannot use
 // the stream's sending goroutine, because that goroutine blocks if the worker does not read.
 //
 // A silent worker gets no new leases until its next request. Otherwise a frozen worker would get its expired packets again, and use up
 // their attempts. The node does not revoke the packets that it has sent ahead. It cannot know which of them the worker has started, and the
-// worker may start more before it reads a revocation.
+// worker may start more before it reads a revocation. A worker that has promised no heartbeats only gets a break: see silentBreak.
 type stallGuard struct {
 	Session
 	ctx       context.Context // the stream's context; the sender may still be blocked after it ends
@@ -38,6 +38,7 @@ type stallGuard struct {
 
 	mu     sync.Mutex
 	worker liveness
+	silent silentBreak             // used instead of the liveness, if the worker has set neither stall_ms nor heartbeat_ms
 	leases map[string]guardedLease // keyed by repository, because a repository has only one lease at a time
 	timer  *time.Timer
 	period time.Duration // the time between two checks
@@ -70,15 +71,15 @@ func newStallGuard(ctx context.Context, s Session, cfg *delivery.SessionConfig, 
 	return g
 }
 
-// pulseInterval returns how often the worker should send a pulse, or 0. g may be nil.
+// pulseInterval returns how often the worker should send a pulse, or 0.
 func (g *stallGuard) pulseInterval() time.Duration {
-	if g == nil || g.worker.limit == 0 {
+	if g.worker.limit == 0 {
 		return 0
 	}
 	return g.worker.pulseInterval()
 }
 
-// notePulse records that the worker's process runs. g may be nil.
+// notePulse records that the worker's process runs.
 func (g *stallGuard) notePulse() {
 	if g.pulseInterval() == 0 {
 		return
@@ -90,15 +91,13 @@ func (g *stallGuard) notePulse() {
 	}
 }
 
-// noteRequest records that the worker has sent a request, and reports whether the worker must open a new stream. g may be nil.
+// noteRequest records that the worker has sent a request, and reports whether the worker must open a new stream.
 func (g *stallGuard) noteRequest() (withdrawn bool) {
-	if g == nil {
-		return false
-	}
 	g.creditMu.Lock()
 	defer g.creditMu.Unlock()
 	g.mu.Lock()
 	g.worker.onRequest(time.Now())
+	g.silent = silentBreak{}
 	g.mu.Unlock()
 	if g.paused {
 		g.paused = false
@@ -272,10 +271,16 @@ func (g *stallGuard) check() {
 	g.creditMu.Lock()
 	defer g.creditMu.Unlock()
 	now := time.Now()
-	due, state := g.takeDue(now)
-	if state != responsive && !g.paused {
+	due, state, open := g.takeDue(now)
+	switch {
+	case !open:
+		return
+	case state != responsive && !g.paused:
 		g.paused = true
 		g.Session.SetCredit(1) // this stops deliveries, because the worker's packets use up the credit even after their leases expire
+	case state == responsive && g.paused: // a silentBreak has ended
+		g.paused = false
+		g.Session.SetCredit(g.credit)
 	}
 	// Drain the session of an idle, unresponsive worker. Otherwise it would get another packet, because its credit cannot be set to 0. Skip a
 	// variant's worker (such as a canary). It must get that packet, because only an expired lease moves its repositories to the stable workers.
@@ -289,15 +294,16 @@ func (g *stallGuard) check() {
 }
 
 // takeDue returns the leases that must be renewed now, and the worker's state. It also forgets the expired leases and schedules the next check.
-func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.Liveness) {
+func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.Liveness, open bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed || g.ctx.Err() != nil || g.Err() != nil {
-		return nil, responsive
+		return nil, responsive, false
 	}
 	w := &g.worker
 	silence, unheard, mayBeBusy := now.Sub(w.lastRequest), w.unheard(now), w.mayBeBusy(now)
 	late, lapsed := false, false
+	abandoned, longest := 0, time.Duration(0)
 	g.period = w.pulseInterval()
 	for repo, l := range g.leases {
 		interval, unmentioned, left := l.length/stallChecksPerLease, now.Sub(l.known), l.expires.Sub(now)
@@ -305,6 +311,9 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 		if l.expires.After(w.lastRequest) { // a lease that expired before the worker's last request needs no renewal
 			late = late || min(silence, unmentioned) >= l.length/2
 			lapsed = lapsed || min(unheard, unmentioned) >= l.length
+			if min(silence, unmentioned) >= l.length-interval { // it may expire before the next check
+				abandoned, longest = abandoned+1, max(longest, l.length)
+			}
 		}
 		switch {
 		case left < -l.length && unmentioned > w.limit: // an expired lease is kept this long, because a new leader may restart the lease
@@ -317,8 +326,11 @@ func (g *stallGuard) takeDue(now time.Time) (due []delivery.LeaseRef, _ peerv1.L
 		}
 	}
 	g.timer.Reset(g.period)
+	if w.listing == nil {
+		return nil, g.silent.check(now, abandoned, longest), true
+	}
 	w.onCheck(now, late || len(due) > 0, lapsed)
-	return due, w.state
+	return due, w.state, true
 }
 
 // Close ends the session and the renewals. The leases then expire, unless the worker opens another stream.

@@ -61,7 +61,7 @@ type workStream struct {
 	keepAlive        <-chan time.Time // each tick sends an empty response; nil if the transport has its own pings
 	session          Session
 	probe            *sizeProbe  // wraps the session; nil if the worker receives large messages
-	guard            *stallGuard // wraps the session; nil unless WorkOpen has stall_ms or heartbeat_ms
+	guard            *stallGuard // wraps the session
 	handouts         delivery.Handouts
 	group            string
 	worker           string
@@ -145,13 +145,10 @@ func (w *workStream) open(first *waystationv1.WorkRequest) error {
 		w.probe = newSizeProbe(session, &cfg, func() { cadence.Wake(w.Wake) })
 		session = w.probe
 	}
-	if cfg.Description.Liveness != nil {
-		w.Lock() // lock, because onRevoked may already be running
-		w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, w.keepAlive == nil)
-		w.Unlock()
-		session = w.guard
-	}
-	w.session, w.group, w.worker = session, o.GetGroup(), o.GetWorker()
+	w.Lock() // lock, because onRevoked may already be running
+	w.guard = newStallGuard(w.stream.Context(), session, &cfg, time.Duration(o.GetStallMs())*time.Millisecond, w.keepAlive == nil)
+	w.Unlock()
+	w.session, w.group, w.worker = w.guard, o.GetGroup(), o.GetWorker()
 	return nil
 }
 
