@@ -188,14 +188,13 @@ eio: ## Inject EIO into COUNT=200 nodes under load, and check that no acknowledg
 		-faults $(or $(COUNT),200) -faults.first $(or $(FIRST),0) | grep -v 'level='
 
 .PHONY: pgo
-# The loads to profile: one node and three, with and without workers, with packet ids, at a fixed rate, and
-# with more repositories than actors.
-PGO_LOADS := "" "--phases publish,work" "--nodes 3" "--nodes 3 --phases publish,work" "--ids id" "--nodes 3 --rate 8000" "--repos 200000"
+# The loads to profile. All but the first have workers.
+PGO_LOADS := "--phases publish" "" "--nodes 3" "--workload source" "--workload source --nodes 3" "--ids id" "--nodes 3 --rate 8000" "--repos 200000"
 pgo: ## Record internal/release/cpu.pgo again; run it after changing the hot path
 	go build -o bin/ ./loadtest
 	rm -rf bin/pgo
 	n=0; for load in $(PGO_LOADS); do n=$$((n+1)); \
-		bin/loadtest --workload synthetic --phases publish --warmup 2s --duration 10s --profile bin/pgo/$$n $$load || exit 1; done
+		bin/loadtest --workload synthetic --warmup 2s --duration 10s --profile bin/pgo/$$n $$load || exit 1; done
 	go tool pprof -proto bin/pgo/*/*.pprof > bin/pgo/all
 	cp bin/pgo/all internal/release/cpu.pgo
 

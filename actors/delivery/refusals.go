@@ -36,7 +36,7 @@ var refusedReplaced = &refuse.Refusal{
 var (
 	refusedStale = &refuse.Refusal{
 		Code: refuse.CodeStaleLease, Field: "lease_token",
-		Message: "the lease has ended: the packet is delivered to the repository's next lease holder",
+		Message: "the lease has ended: unless an earlier try of this settlement took effect, the packet goes to the repository's next lease holder",
 	}
 	refusedAfterLeaseEnd = &refuse.Refusal{
 		Code: refuse.CodeStaleLease, Field: "sequence",
