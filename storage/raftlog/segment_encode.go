@@ -77,13 +77,15 @@ func (e *frameEncoder) encodePlaced() {
 	e.chunks = all[:0]
 }
 
-// encodeChunks sums each chunk right after it has copied it, while the chunk is in the processor's cache.
+// encodeChunks copies each chunk right after it has summed it, while the chunk is in the processor's cache.
 func encodeChunks(list []placedChunk) {
 	for i := range list {
 		c := &list[i]
 		putEntryKey(c.dst[crcSize:], c.op.group, c.op.index, uint32(c.n))
 		putChunkHeader(c.dst[crcSize+entryKeySize:], c.whole)
-		copy(c.dst[chunkOverhead:], c.whole.data[c.n*chunkDataSize:])
-		binary.BigEndian.PutUint32(c.dst, crc32.Update(crc32.Checksum(c.address[:], castagnoli), castagnoli, c.dst[crcSize:]))
+		data := c.whole.data[c.n*chunkDataSize:][:len(c.dst)-chunkOverhead]
+		crc := crc32.Update(crc32.Checksum(c.address[:], castagnoli), castagnoli, c.dst[crcSize:chunkOverhead])
+		binary.BigEndian.PutUint32(c.dst, crc32.Update(crc, castagnoli, data))
+		copy(c.dst[chunkOverhead:], data)
 	}
 }
