@@ -47,7 +47,7 @@ test: ## Test the core and the Go client with the README's command; needs only G
 	$(shell grep '^go test ' README.md)
 
 race: ## Test the concurrent packages with the race detector; PART=CORE, CLIENT or NODE selects some
-	go test -race -vet=off -parallel 3 -short -timeout 30m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -v /actors/repository)
+	go test -race -vet=off -parallel 3 -short -timeout 90m -skip '$(WHOLE)' $$(go list $(CONCURRENT) | grep -v /actors/repository)
 
 # The race detector slows simulated time down 25 times. So this leaves out the tests of limits, and the loops over every fault.
 .PHONY: race-quick
