@@ -213,11 +213,13 @@ func TestDamageInALargeValueIsReported(t *testing.T) {
 	if err := scan(1); !errors.Is(err, ErrCorrupt) || !errors.Is(err, ErrChecksum) {
 		t.Fatalf("reading the damaged value: %v", err)
 	}
-	p.await(t, "the damage")
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !slices.Contains(p.groups, 1) || p.fatal != nil {
-		t.Errorf("reported: groups %v, fatal %v; want group 1", p.groups, p.fatal)
+	for reported := false; !reported; { // group 0 may be reported first, because its range ends at the damaged block
+		p.await(t, "the damage of group 1")
+		p.mu.Lock()
+		reported = slices.Contains(p.groups, 1)
+		fatal := p.fatal
+		p.mu.Unlock()
+		testkit.NoError(t, fatal)
 	}
 }
 
