@@ -9,16 +9,19 @@ import (
 // Room is the disk space in bytes that the split of one partition needs.
 type Room struct {
 	// Kept is the size of the payloads that move from the log to the state. The log's files also hold other partitions' packets, so
-	// deleting the parent may free none of them before the doubling ends.
+	// deleting the parent may free none of them before the doubling ends. The same holds for the tables that the parent shares.
 	Kept int64
 	// Passing is the rest, which is free again once the parent is deleted.
 	Passing int64
 }
 
+// maxSharedTableBytes is about how much of a partition lies in tables that also hold its neighbours. Only a compaction frees that.
+const maxSharedTableBytes = 4 << 20
+
 // EstimateRoom returns about the space for the split of a partition whose payloads have the given size.
 func EstimateRoom(state *storage.State, parent repository.PartitionID, payloads int64) Room {
 	inState, inLog := measure(state, parent, payloads)
-	room := Room{Kept: inLog, Passing: inState + stepBytes}
+	room := Room{Kept: inLog + min(inState/2, maxSharedTableBytes), Passing: inState + stepBytes}
 	if state.InstallCopies() {
 		room.Passing += inState + inLog
 	}
