@@ -44,8 +44,8 @@ type Delivery struct {
 	// replaced packet, encoded as in wire.DeliveryView.
 	Superseded         uint64
 	SupersededMetadata []byte
-	// Packet is the packet's protobuf encoding as it was sent. If SessionConfig.Packed is true, it is the stored form instead.
-	// The bytes of a pull belong to the receiver. Those of a stream are read-only.
+	// Packet is the packet's protobuf encoding. If SessionConfig.Packed is true, it may still be compressed by wire.Pack.
+	// After a pull, the receiver may modify these bytes. On a stream it must not, because they can be a slice of a cached entry.
 	Packet []byte
 
 	buffer *packetBuffer // holds Packet; nil if that is not pooled
