@@ -37,6 +37,9 @@ type Config struct {
 	LinkPackets int
 	// FrameBytes limits the size of a forwarded publish frame. A larger packet gets its own frame.
 	FrameBytes int
+	// DeliveryBytes limits the packets that one leader sends to this node for one worker, until the worker has taken them. The last
+	// response may exceed it.
+	DeliveryBytes int
 	// FormerLeaderTimeout is how long a former leader has to answer the packets sent to it.
 	FormerLeaderTimeout time.Duration
 	// AnswerTimeout ends a stream that has unanswered packets and receives no answer for this long.
@@ -57,7 +60,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Limits:      wire.DefaultLimits(),
-		CreditBytes: 16 << 20, CreditPackets: 4096, LinkPackets: 15_000, FrameBytes: 1 << 20,
+		CreditBytes: 16 << 20, CreditPackets: 4096, LinkPackets: 15_000, FrameBytes: 1 << 20, DeliveryBytes: 6 << 20,
 		FormerLeaderTimeout: 300 * time.Millisecond, AnswerTimeout: 10 * time.Second, CallTimeout: 10 * time.Second,
 	}
 }

@@ -64,6 +64,7 @@ func (s *routedSession) lendCredit() {
 		s.distributeCredit(free, s.assignShares())
 	}
 	s.declineOffers()
+	s.returnRoom()
 }
 
 // usableCredit returns how many packets the worker may hold. If the group has limits, the worker may not prefetch. The caller holds s.mu.

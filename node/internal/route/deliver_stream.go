@@ -36,6 +36,7 @@ type deliverStream struct {
 	caller  *access.Caller
 	session localSession
 	buffers *codec.Pool
+	room    deliveryRoom
 
 	*api.Window                             // the Window's mutex guards the fields below
 	settlements []*peerv1.DeliverOutcome    // answers to send
@@ -65,6 +66,7 @@ func (v *Service) Deliver(stream peerv1.Peer_DeliverServer) error {
 		return api.GRPCError(err)
 	}
 	d := &deliverStream{stream: stream, caller: caller, buffers: v.r.buffers, Window: api.NewWindow(stream.Context(), maxUnanswered)}
+	d.room.open(o.GetRoomBytes())
 	handouts := delivery.HandoutsOf(o.GetOutlet())
 	d.session, err = v.r.openLocal(ctx, delivery.SessionConfig{
 		Group: o.GetGroup(), Worker: o.GetWorker(), Name: o.GetName(), LeaseMs: o.GetLeaseMs(), MaxBatch: o.GetMaxBatch(), Anonymous: o.GetAnonymous(), OnDemand: true,
@@ -171,7 +173,10 @@ func (d *deliverStream) sendPending() (bool, error) {
 	d.Unlock()
 	var list []delivery.Delivery
 	if !finished {
-		list = d.session.Take(maxDeliveriesPerMessage, nil)
+		if !d.room.isUsedUp() {
+			list = d.session.Take(maxDeliveriesPerMessage, nil)
+			d.room.use(list)
+		}
 		returned, ready := d.session.TakeDemandStatus()
 		resp.Returned, resp.Ready = uint32(returned), ready
 	}
@@ -249,6 +254,10 @@ func (d *deliverStream) handleRequest(req *peerv1.DeliverRequest) {
 	}
 	if req.GetDrain() {
 		d.session.Drain()
+	}
+	if n := req.GetRoomBytes(); n > 0 {
+		d.room.refill(n)
+		cadence.Wake(d.Wake)
 	}
 	if n := req.GetAsk(); n > 0 || req.GetDecline() {
 		d.session.Ask(n) // 0 declines

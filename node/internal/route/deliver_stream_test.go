@@ -21,6 +21,7 @@ func TestReaderWaitsUntilAnswersAreSent(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		s := &stubSession{}
 		d := &deliverStream{stream: discardingStream{ctx: t.Context()}, session: s, buffers: codec.NewPool(), Window: api.NewWindow(t.Context(), maxUnanswered)}
+		d.room.open(0)
 		var admitted recorder[bool]
 		go func() {
 			for _, n := range []int{32_767, 1, 1} {

@@ -84,6 +84,7 @@ func newThreeNodes(t testing.TB, change func(*testConfig)) *threeNodes {
 	t.Helper()
 	set := testConfig{DefaultConfig(), actors.DefaultConfig(), delivery.DefaultConfig()}
 	set.relay.Partitions = testPartitions
+	set.route.DeliveryBytes = 1 << 10 // so that every test has leaders that wait for room
 	set.relay.NotProposed = func(err error) bool { return errors.Is(err, fakeraft.ErrDropped) }
 	if change != nil {
 		change(&set)

@@ -18,7 +18,7 @@ import (
 // each of them and owns the worker's credit: the packets that are held or queued and the credit
 // lent to sub-sessions together never exceed it.
 //
-// Its methods are in four more files: credit.go, settlement.go, renewal.go and returns.go.
+// Its methods are in five more files: credit.go, room.go, settlement.go, renewal.go and returns.go.
 type routedSession struct {
 	r           *Router
 	ns          namespace.ID
@@ -199,6 +199,7 @@ func (s *routedSession) Take(limit int, dst []delivery.Delivery) []delivery.Deli
 	clear(s.queue[:n])
 	if s.queue = s.queue[n:]; len(s.queue) == 0 {
 		s.queue = nil
+		s.returnRoom()
 	} else {
 		s.signalReady()
 	}

@@ -40,6 +40,7 @@ type subSession struct {
 	offered        bool // it reported ready packets, and was neither asked nor declined
 	declined       bool // it was told that there is no credit
 	lent           int
+	usedRoom       int       // bytes that the node has sent on this stream, and for which it has not got room back
 	askedAt        time.Time // since when lent is above 0
 	meanWaitMs     float64   // moving average of the time from acceptance to delivery
 	share          float64   // its weight in the current distribution of credit
@@ -144,7 +145,7 @@ func (x *subSession) onStreamEnd(err error) (final bool) {
 	}
 	x.streamOpen, x.offered, x.declined, x.firstOpenDone, x.request = false, false, false, true, nil
 	s.lent -= x.lent
-	x.lent = 0
+	x.lent, x.usedRoom = 0, 0
 	renewals := x.renewals
 	x.renewals = nil
 	for _, y := range s.settlements {
@@ -185,7 +186,7 @@ func (x *subSession) runStream() (opened bool, err error) {
 	err = st.SendMsg(&peerv1.DeliverRequest{Open: &peerv1.DeliverOpen{
 		Group: c.Group, Worker: c.Worker, Name: c.Name, LeaseMs: c.LeaseMs, MaxBatch: c.MaxBatch, Anonymous: c.Anonymous,
 		Variant: c.Variant, Weight: c.Weight, Version: c.Version, LargeLeases: c.LargeLeases, ExtraPackets: c.ExtraPackets,
-		GrowingLeases: c.GrowingLeases, HidesStarts: c.HidesStarts, Outlet: c.Handouts.Outlet(),
+		GrowingLeases: c.GrowingLeases, HidesStarts: c.HidesStarts, Outlet: c.Handouts.Outlet(), RoomBytes: uint64(x.s.r.cfg.DeliveryBytes),
 	}})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
@@ -285,7 +286,7 @@ func sendInParts(st grpc.ClientStream, q *peerv1.DeliverRequest) error {
 }
 
 func hasContent(q *peerv1.DeliverRequest) bool {
-	return q.Ask > 0 || q.Decline || q.Drain || q.Release || len(q.Settlements)+len(q.Renewals)+len(q.Returns) > 0
+	return q.Ask > 0 || q.RoomBytes > 0 || q.Decline || q.Drain || q.Release || len(q.Settlements)+len(q.Renewals)+len(q.Returns) > 0
 }
 
 // receiveLoop handles the node's responses until the stream ends.
@@ -315,12 +316,13 @@ func (x *subSession) handleResponse(resp *peerv1.DeliverResponse) error {
 		s.onRevoked(delivery.RenewReply{Repo: o.GetRepoId(), Token: repository.Token(o.GetLeaseToken()), Refusal: api.ErrorFromProto(o.GetError())})
 	}
 	var renewed []*pendingRenewal
-	now := time.Now()
+	now, room := time.Now(), roomOf(list)
 	s.mu.Lock()
 	if x.dropped {
 		s.mu.Unlock()
 		return errors.New("the node has left the cluster")
 	}
+	x.usedRoom += room
 	for i := range list {
 		if s.admitDelivery(x, &list[i], now) {
 			s.queue = append(s.queue, list[i])

@@ -199,7 +199,7 @@ func (n *node) startRouter(b *member.Membership, in *instance) (err error) {
 	c.ClusterID, c.CountOverload = b.Cluster.String(), n.relay.CountOverload
 	c.Namespaces, c.Gate = n.admin.Namespaces, n.security.gate
 	c.TakeBack, c.DiskRefusal = n.delivery.TakeBack, n.fullMajorityRefusal
-	c.FrameBytes = min(c.FrameBytes, c.Limits.FrameBytes)
+	c.FrameBytes, c.DeliveryBytes = min(c.FrameBytes, c.Limits.FrameBytes), 2*in.resources.replyBytes()
 	n.router, err = route.New(c, scope.Relay{Relay: n.relay}, scope.NewDelivery(n.delivery, n.queries), routingView{n}, n.member.Pool(), n.logger, in.registry)
 	if err != nil {
 		return err

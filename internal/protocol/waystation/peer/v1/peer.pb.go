@@ -1911,7 +1911,9 @@ type DeliverRequest struct {
 	// Release gives back all unsettled packets, because the worker will not run them.
 	Release bool `protobuf:"varint,7,opt,name=release,proto3" json:"release,omitempty"`
 	// Returns are as in waystation.v1.WorkRequest. They need feature level 6.
-	Returns       []*v1.LeaseRef `protobuf:"bytes,8,rep,name=returns,proto3" json:"returns,omitempty"`
+	Returns []*v1.LeaseRef `protobuf:"bytes,8,rep,name=returns,proto3" json:"returns,omitempty"`
+	// RoomBytes is added to the room for deliveries, because the worker has taken that much.
+	RoomBytes     uint64 `protobuf:"varint,9,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2002,6 +2004,13 @@ func (x *DeliverRequest) GetReturns() []*v1.LeaseRef {
 	return nil
 }
 
+func (x *DeliverRequest) GetRoomBytes() uint64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
+}
+
 type DeliverOpen struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -2028,7 +2037,9 @@ type DeliverOpen struct {
 	// HidesStarts is true if the worker opened its stream without setting waystation.v1.WorkOpen.reports_started.
 	HidesStarts bool `protobuf:"varint,46,opt,name=hides_starts,json=hidesStarts,proto3" json:"hides_starts,omitempty"`
 	// Outlet distinguishes this pull or stream from others of the same worker. It is 0 for an anonymous worker.
-	Outlet        uint32 `protobuf:"varint,47,opt,name=outlet,proto3" json:"outlet,omitempty"`
+	Outlet uint32 `protobuf:"varint,47,opt,name=outlet,proto3" json:"outlet,omitempty"`
+	// RoomBytes is the room for deliveries. Each uses its unpacked size, and none is sent while no room is left. 0 means no limit.
+	RoomBytes     uint64 `protobuf:"varint,48,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2157,6 +2168,13 @@ func (x *DeliverOpen) GetHidesStarts() bool {
 func (x *DeliverOpen) GetOutlet() uint32 {
 	if x != nil {
 		return x.Outlet
+	}
+	return 0
+}
+
+func (x *DeliverOpen) GetRoomBytes() uint64 {
+	if x != nil {
+		return x.RoomBytes
 	}
 	return 0
 }
@@ -3433,7 +3451,7 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\arepo_id\x18\x01 \x01(\tR\x06repoId\"@\n" +
 	"\x10SpellingResponse\x12\x14\n" +
 	"\x05taken\x18\x01 \x01(\bR\x05taken\x12\x16\n" +
-	"\x06closed\x18\x02 \x01(\bR\x06closed\"\xdd\x02\n" +
+	"\x06closed\x18\x02 \x01(\bR\x06closed\"\xfc\x02\n" +
 	"\x0eDeliverRequest\x123\n" +
 	"\x04open\x18\x01 \x01(\v2\x1f.waystation.peer.v1.DeliverOpenR\x04open\x12\x10\n" +
 	"\x03ask\x18\x02 \x01(\rR\x03ask\x12\x18\n" +
@@ -3442,7 +3460,9 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\brenewals\x18\x05 \x03(\v2\".waystation.peer.v1.DeliverRenewalR\brenewals\x12\x14\n" +
 	"\x05drain\x18\x06 \x01(\bR\x05drain\x12\x18\n" +
 	"\arelease\x18\a \x01(\bR\arelease\x121\n" +
-	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\"\x9b\x03\n" +
+	"\areturns\x18\b \x03(\v2\x17.waystation.v1.LeaseRefR\areturns\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18\t \x01(\x04R\troomBytes\"\xba\x03\n" +
 	"\vDeliverOpen\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x19\n" +
@@ -3457,7 +3477,9 @@ const file_waystation_peer_v1_peer_proto_rawDesc = "" +
 	"\rextra_packets\x18$ \x01(\bR\fextraPackets\x12%\n" +
 	"\x0egrowing_leases\x18- \x01(\bR\rgrowingLeases\x12!\n" +
 	"\fhides_starts\x18. \x01(\bR\vhidesStarts\x12\x16\n" +
-	"\x06outlet\x18/ \x01(\rR\x06outlet\"^\n" +
+	"\x06outlet\x18/ \x01(\rR\x06outlet\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x180 \x01(\x04R\troomBytes\"^\n" +
 	"\x11DeliverSettlement\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\n" +
