@@ -20,7 +20,7 @@ func TestWorkerThatDoesNotReadLeavesItsPacketsWithTheLeader(t *testing.T) {
 
 	// The leader has a chance to send a packet with each answer.
 	lease := []delivery.LeaseRef{{Repo: w.held[0].Repo, Token: w.held[0].Token}}
-	for range 5 * packets {
+	for range 20 {
 		answer := make(chan delivery.RenewReply, 1)
 		w.session.Renew(lease, func(list []delivery.RenewReply) { answer <- list[0] })
 		testkit.Equal(t, "refusal of a renewal", (<-answer).Refusal, nil)
@@ -28,5 +28,6 @@ func TestWorkerThatDoesNotReadLeavesItsPacketsWithTheLeader(t *testing.T) {
 	if n := w.take(); n > 3 {
 		t.Errorf("the entry node kept %d packets of %d bytes in its memory, with room for 2", n, size)
 	}
+	w.settle(packets)
 	w.work(packets)
 }
