@@ -158,6 +158,16 @@ func (l *leaseLedger) beginSettlement(k deliveryKey, now time.Time) {
 	rec.extend(now)
 }
 
+// hasSettlement reports whether the worker has sent a settlement for a recorded delivery, and need not send it again.
+func (l *leaseLedger) hasSettlement(d *delivery.Delivery) bool {
+	rec := l.lookup(leaseKey{d.Repo, d.Token})
+	if rec == nil {
+		return true // only a finished lease is forgotten
+	}
+	at, known := rec.find(d.Seq)
+	return known && (rec.packets[at].settling > 0 || rec.packets[at].settled)
+}
+
 // finishSettlement records the final answer to a settlement, whether accepted or refused. If
 // leaseEnded is true, it also ends the lease.
 func (l *leaseLedger) finishSettlement(k deliveryKey, leaseEnded bool) {

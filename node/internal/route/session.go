@@ -195,7 +195,11 @@ func (s *routedSession) Err() error {
 func (s *routedSession) Take(limit int, dst []delivery.Delivery) []delivery.Delivery {
 	s.mu.Lock()
 	n := min(limit, len(s.queue))
-	dst = append(dst, s.queue[:n]...)
+	for i := range n {
+		if d := &s.queue[i]; !d.Redelivered || !s.ledger.hasSettlement(d) { // the worker may have resent its settlement while the packet was queued
+			dst = append(dst, *d)
+		}
+	}
 	clear(s.queue[:n])
 	if s.queue = s.queue[n:]; len(s.queue) == 0 {
 		s.queue = nil

@@ -381,3 +381,16 @@ func TestListsOfASessionAreSplitByLeaderAndAnsweredWhole(t *testing.T) {
 		other.calls.expect(t, "at a node that leads none of the leases")
 	})
 }
+
+// After a reconnect, the leader delivers a lease again while the worker resends its settlements. A client forgets a packet
+// once its settlement is answered, so it would run the packet again.
+func TestQueuedRedeliveryDoesNotFollowTheAnswerToItsSettlement(t *testing.T) {
+	withHeldLease(t, func(t *testing.T, h *heldLease) {
+		settled, open := deliveryOf(h.lease.Repo, 3), deliveryOf(h.lease.Repo, 4)
+		settled.Redelivered, open.Redelivered = true, true
+		h.leader.answer(0, false, settled, open)
+		synctest.Wait()
+		h.s.Settle([]delivery.Settlement{{Repo: h.lease.Repo, Seq: 3, Token: 50}}, h.settled.addAll)
+		testkit.Equal(t, "taken", h.s.Take(10, nil), []delivery.Delivery{open})
+	})
+}
